@@ -1,3 +1,9 @@
+// A weighted semaphore for asynchronous code on one thread. The broker uses it to bound the memory of fetches and socket buffers,
+// and the number of concurrent repairs. With a limit of 1 it is a mutex.
+//
+// Say the limit is 100, and 70 are reserved. A reservation of 50 waits. A later one of 10 would fit, but waits behind it, so that
+// small reservations cannot starve a large one. Releasing the 70 grants both.
+
 interface Waiter {
   readonly size: number;
   readonly onGranted: () => void;
@@ -5,7 +11,8 @@ interface Waiter {
 
 /**
  * Limits how much of a resource is in use: bytes of memory, or a number of tasks. A reservation larger than the whole limit is
- * granted when nothing else is reserved. Reservations that do not fit wait in FIFO order. Callers must bound their number.
+ * granted when nothing else is reserved. Reservations that do not fit wait in FIFO order. That queue has no limit, so callers
+ * must bound how many they add.
  */
 export class Semaphore {
   readonly #sizeMax: number;
@@ -24,7 +31,7 @@ export class Semaphore {
     this.#admit();
   }
 
-  /** Reserves `size` only if that needs no wait. Safe for a caller that already holds a reservation. */
+  /** Reserves `size` only if that needs no wait. A caller that already holds a reservation can use this without a deadlock. */
   tryReserve(size: number): boolean {
     if (this.hasWaiting || !this.#hasCapacity(size)) return false;
     this.#size += size;
@@ -32,8 +39,8 @@ export class Semaphore {
   }
 
   /**
-   * Calls `retry` when another `tryReserve` is worthwhile, after one has failed. Unlike `reserve`, this holds nothing for the
-   * caller, which may need a slow read before it knows the size, or may give up.
+   * Calls `retry` once after a later release, so that a failed `tryReserve` can be repeated. Unlike `reserve`, this sets nothing
+   * aside. That suits a caller that needs a slow read before it knows the size, or that may give up.
    */
   afterRelease(retry: () => void): void {
     this.#retries.push(retry);
@@ -61,7 +68,8 @@ export class Semaphore {
     this.#size -= size;
     this.#admit();
     if (this.#retries.length === 0) return;
-    // A caller that is woken may give up without reserving, so the last release wakes all.
+    // Each release wakes one `afterRelease` caller. That one may give up without reserving, and then causes no further release.
+    // So the release that leaves nothing reserved wakes all of them, or the rest would wait forever.
     for (const retry of this.#retries.splice(0, this.#size === 0 ? this.#retries.length : 1)) queueMicrotask(retry);
   }
 

@@ -1,11 +1,13 @@
-// Sends requests that would undo later work if they arrived late, such as deleting a topic or setting a user's password.
+// Sends *changes*: requests that would undo later work if they arrived late, such as deleting a topic or setting a user's
+// password. The SDK's admin calls use it, over WebSocket and HTTP, and so does the initialization of a transactional producer.
 //
-// Say a link drops packets while a client deletes a topic. The client repeats that at another node, and creates the topic anew.
-// A minute later TCP delivers the first copy, which would delete the new topic.
+// Say the network drops packets while a client deletes a topic. The client repeats the request at another node, and creates the
+// topic anew. A minute later TCP delivers the first copy, which would delete the new topic.
 //
 // So the client asks the node for its time, and gives the request a deadline 2 s after that. The node starts no request after its
-// deadline, and passes one on to the controller within 8 s or not at all. An attempt that gets no response is therefore void after
-// 10 s, and the client waits that long before it repeats the request, reports the failure, or sends another change.
+// deadline, and passes one on to the controller within 8 s or not at all. An attempt that gets no response is therefore *void*
+// after 10 s: if it has not reached the controller by then, it never will. The client waits that long before it repeats the
+// request, reports the failure, or sends another change.
 
 import { sleep } from '@millrace/common/async';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
@@ -16,7 +18,10 @@ import type { MillraceError } from './errors.js';
 
 /** The time that a request has to reach the node. It doubles each time that a slow link makes the request miss it. */
 const firstTransitMs = 2_000;
-/** With default settings, a node waits 5 s for a controller, which drops the node's link after 3 s of silence. */
+/**
+ * The longest time that a node takes to pass a request on. With default settings, it waits up to 5 s for a controller to be
+ * known, and the controller closes the node's connection after 3 s of silence.
+ */
 const forwardingMs = 8_000;
 
 interface Change<T> {
@@ -27,11 +32,18 @@ interface Change<T> {
   isRetriable(error: MillraceError, wasSent: boolean): boolean;
 }
 
-/** An error that is not a node's verdict on the request. A proxy's own error is an `unknown-error`, or has one of these statuses. */
+/**
+ * Whether the error leaves open what the node did with the request. That includes an error from an HTTP proxy in between, which
+ * is an `unknown-error` or has status 502 or 504.
+ */
 const isUnanswered = ({ code, status = 0 }: MillraceError & { readonly status?: number }) =>
   ['timed-out', 'connection-lost', 'connection-failed', 'unknown-error'].includes(code) || [502, 504].includes(status);
 
-/** A call ends at its timeout even if an attempt is not void yet. The next change then waits, before its own timeout starts. */
+/**
+ * Sends a change, and retries it until `timeoutMs` has passed. The call ends then even if its last attempt is not void yet.
+ * `context.unansweredChanges` remembers when it will be, and the client's next change waits for that before its own timeout
+ * starts.
+ */
 export async function sendWithDeadline<T>(
   context: Pick<Context, 'clock' | 'random' | 'retryBackoff' | 'unansweredChanges'>,
   timeoutMs: number,

@@ -1,7 +1,16 @@
-// `defineTopic`, and how the values of a declared topic are written and read.
+// Implements `defineTopic`, and the serialization and validation of a declared topic's values.
 //
-// A topic stores the value that was sent, and readers get the schema's output for it. A transform therefore runs once for each
-// reader, and never on its own result. A writer validates the JSON that readers will parse, so it cannot store what they reject.
+// A *declaration* is the object that `defineTopic` returns: a topic's name, the settings to create it with, and optionally a
+// schema, such as one from zod. The application passes it to any SDK call in place of the name. Writers then call
+// `serializeDeclared`, and readers get their deserializers from `resolveTopics` or `withDeserializers`. The topic's *kind* is a
+// preset of configs: `events`, `jobs`, or `state`, which is compacted and keeps the latest value of each key.
+//
+// A schema may *transform* a value, so its output can differ from its input. The topic stores the input, and each reader gets the
+// output. Say the schema multiplies a price by 100. A writer sends 5, the topic stores 5, and readers get 500. Writing that 500
+// back would make them read 50,000, so `client.update` (state/update.ts) detects such schemas with `isTransformedAgain`.
+//
+// A writer validates the very JSON that readers will parse, so it cannot store a value that the same schema would reject on
+// reading.
 
 import { topicKinds } from '@millrace/protocol/topic-kinds';
 import { aCount, aFunction, aString, checkArgument, checkOptions, isPlainObject, objectOf, oneOf, rule } from './arguments.js';

@@ -1,8 +1,10 @@
-// What readers do with a record that a deserializer or a schema rejects.
+// What the SDK's readers (consumers, queues, tables and so on) do with an *invalid* record: one that a deserializer or a schema
+// rejects.
 //
-// Say a visitor writes `{` at offset 7 of a JSON topic. If readers threw, a group would stay at offset 7 through every restart, and
-// one byte would stop the backend. So a reader reports the record to its `onError`, and goes on without it. An application that
-// must not miss a record throws from `onError`.
+// Say a web page writes `{` at offset 7 of a JSON topic. If readers threw, a consumer group would stay at offset 7 through every
+// restart, and one byte would stop the backend. So a reader reports the record to its `onError`, and goes on without it. An
+// application that must not miss a record throws from `onError`. Without an `onError`, the record is reported to the client's
+// `ErrorLog`.
 
 import type { Clock } from '@millrace/common/clock';
 import { warn } from './callbacks.js';
@@ -27,6 +29,7 @@ export function unlessInvalid<T>(deserialize: () => T, onError: OnInvalid): T | 
   }
 }
 
+/** An `onError` for a caller that must fail on an invalid record. */
 export function rethrow(error: unknown): never {
   throw error;
 }
@@ -35,8 +38,9 @@ const logIntervalMs = 1_000;
 const lineLengthMax = 1_000;
 
 /**
- * Logs the errors of a client's readers that have no `onError`. Writers decide how many there are and much of their text, so each
- * topic gets one short line a second, and the other errors are counted.
+ * Logs the errors of a client's readers that have no `onError`. A hostile writer controls how many errors there are and much of
+ * their text, and must not flood the log. So each topic's first error is logged, shortened and without control characters. Its
+ * further errors in the next second are only counted, and then logged as one number.
  */
 export class ErrorLog {
   readonly #clock: Clock;

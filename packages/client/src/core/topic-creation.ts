@@ -1,4 +1,12 @@
-// Creating a topic as it is declared, and comparing an existing topic with its declaration.
+// Creates a topic on first use, and checks that an existing topic is what the application expects. Producers, `update`,
+// `schedule`, queues and the admin client use it.
+//
+// An application names a topic by a string or by a *declaration*: the result of `defineTopic`, which also has the settings to
+// create the topic with. One of those is the *kind*, a preset of configs (topic-kinds.ts in the protocol package). A topic of the
+// kind `state` is compacted, and has `key.partitioner=murmur2`, which ties each key to one partition. It cannot gain partitions.
+//
+// Say `carts` is declared as a state topic, but already exists with `cleanup.policy=delete`. Retention would silently delete the
+// carts. `contradiction` returns an error that names the difference and the remedy.
 
 import type { TopicDescription as WireTopic } from '@millrace/protocol/proto/generated/messages';
 import { configsOfKind, kindOfConfigs } from '@millrace/protocol/topic-kinds';
@@ -17,7 +25,11 @@ export function newTopicOf(topic: Topic, options: TopicSettings = {}) {
   return { name: withNames(topic), ...counts, configs: kind === undefined ? own : configsOfKind(kind, own) };
 }
 
-/** A declared topic is created as it is declared, because the node's defaults would let its rows expire. */
+/**
+ * Returns a topic's description, and creates the topic if it is missing. For a plain name, the metadata request asks the node to
+ * create it with the defaults. A declared topic needs a request with its own settings, because the default retention would delete
+ * the values of a state topic.
+ */
 export async function findOrCreate({ connection, recentTopics }: Context, wanted: Topic, timeoutMs: number): Promise<WireTopic> {
   const name = withNames(wanted);
   const createMissing = !isDeclared(wanted);
@@ -36,14 +48,20 @@ export async function findOrCreate({ connection, recentTopics }: Context, wanted
   return topic;
 }
 
-/** The configs that decide which records a topic keeps, each with the part of its value that matters. The others are tuning. */
+/**
+ * The configs that decide which records a topic keeps. Each function reduces a value to the part that must match: for
+ * `key.ttl.ms`, only whether keys expire at all. All other configs are tuning, and may differ from the declaration.
+ */
 const meanings: Readonly<Record<string, (value: string) => unknown>> = {
   'key.partitioner': (value) => value.trim(),
   'cleanup.policy': (value) => value.includes('compact') && `compact ${value.includes('delete')}`,
   'key.ttl.ms': (value) => Number(value) > 0,
 };
 
-/** Says how an existing topic contradicts `wanted`. Its kind stands in for the configs that this client may not see. */
+/**
+ * Returns an error that says how an existing topic differs from `wanted`, or undefined if it fits. `visible` has the topic's
+ * configs that this client is allowed to read. The others are inferred from the topic's kind.
+ */
 export function contradiction(
   wanted: ReturnType<typeof newTopicOf>,
   { name, kind, partitions }: TopicDescription,

@@ -1,7 +1,13 @@
-// The ways to name a topic: a string, or a declaration from `defineTopic`.
+// The types and helpers for the two ways in which an application names a topic in SDK calls: a string, or a *declaration*.
 //
-// A declaration is a plain object, and nothing else remembers it, so it works with every copy of the SDK. Public methods replace
-// it with its name (`withNames`) and its deserializers (`resolveTopics`), and the code behind them sees only those.
+// A declaration is what `defineTopic` (declaration.ts) returns. It has the topic's name, the settings to create it with, and
+// optionally a schema for its values, from which the types here infer what a call takes and returns. `reply` is the schema of the
+// replies, if the topic carries requests. The *kind* is a preset of configs: `events`, `jobs`, or `state`. A *state topic* is
+// compacted, and holds the latest value of each key.
+//
+// A declaration is a plain object, and is not registered anywhere, so it works even if an application bundles two copies of the
+// SDK. Most of the SDK's internals know only names. Before they see an argument such as `{ topic: orders }`, `withNames` turns it
+// into `{ topic: 'orders' }`. For a reader, `resolveTopics` (declaration.ts) also adds the declaration's deserializers.
 
 import type { TopicKind } from '@millrace/protocol/topic-kinds';
 import type { Deserializer, Serializer } from './serde.js';

@@ -1,4 +1,10 @@
-// Feeds a TanStack DB collection from a table. The page then sorts, joins and totals the rows with that library.
+// An adapter for TanStack DB, a library with which a web page sorts, joins and totals local data. The application passes the
+// result of `tableCollectionOptions` to that library's `createCollection`.
+//
+// The collection is fed by a Millrace *table* (`client.table`): a copy in the client of the latest value of each key of a topic,
+// which the broker keeps up to date. Each key is one *row*, and each change of the table becomes an insert, update or delete in
+// the collection. A table's status is `loading` at first, then `live` while it is known to be current, `stale` while it is not,
+// and finally `closed`.
 
 import type { CollectionConfig } from '@tanstack/db';
 import type { Client, Table, TableOptions, TableRow, TableStatus } from '../core/index.js';
@@ -20,7 +26,7 @@ export type TableUtils = {
 
 /**
  * Returns the options for `createCollection`. The table is open while the collection is in use. The collection is read-only, so
- * write with `client.update` or a request.
+ * write with `client.update`, or ask a backend to with `client.request`.
  */
 export function tableCollectionOptions<Key extends string | number = string, Value = Uint8Array>(
   client: Client,
@@ -45,7 +51,8 @@ export function tableCollectionOptions<Key extends string | number = string, Val
         const table = client.table(topic, options);
         let isWriting = false;
         let lastError: unknown;
-        // The changes of one message arrive in one task, and become one transaction.
+        // The table emits the changes of one message from the broker synchronously. A microtask then commits them as one TanStack
+        // DB transaction.
         const commitAll = () => {
           if (isWriting && table === current) void commit();
           isWriting = false;

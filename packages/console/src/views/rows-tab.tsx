@@ -1,3 +1,10 @@
+// The Rows tab of a topic's page in the web console (topic-view.tsx), which is offered for compacted topics. A *row* is the
+// latest record of a key that has a value. The tab lists the rows 50 at a time, optionally only those whose key has a prefix, and
+// reloads the page every 2 s.
+//
+// Paging uses cursors. Each response has a `next` cursor, which is passed as `after` to get the following page. The API has no
+// cursor for going back, so the tab keeps a stack of those that it has used.
+
 import type { BytesView } from '@millrace/protocol/admin/generated/api';
 import { useState } from 'preact/hooks';
 import { count } from '../format/numbers.js';
@@ -20,7 +27,7 @@ function excerptOf({ text, encoding }: BytesView): string {
 /** The current value of each key, one page at a time. */
 export function RowsTab({ topic }: { readonly topic: string }) {
   const [prefix, setPrefix] = useState('');
-  /** The `after` of each page up to the one that is shown, except the first. */
+  /** The stack of cursors. On page 3 it has those of pages 2 and 3. The first page needs none. */
   const [afters, setAfters] = useState<readonly string[]>([]);
   const after = afters.at(-1);
   const load = () => admin({ requestTimeoutMs: 30_000 }).listRows({ topic, prefix, after, limit: pageSize });

@@ -1,3 +1,9 @@
+// The Visitors page of the web console (routed by frame.tsx), where an administrator lists, sets and deletes rule sets.
+//
+// A *visitor* is an end user of an application, typically in a web page, who connects to the cluster with a limited token (a JWT)
+// instead of an account. A *rule set* says which issuer's tokens to accept, and which topics and keys they allow
+// (docs/logins.md).
+
 import { messageOf } from '@millrace/common/result';
 import { describeRules } from '@millrace/protocol/security/token-limits';
 import { useSignal } from '@preact/signals';
@@ -5,6 +11,10 @@ import { admin, poll } from '../live/http.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
+/**
+ * The form's initial text. `{sub}` stands for the token's subject, so the user `ann` may read the keys of `orders` that start
+ * with `ann/`. `historyTopics` allows reading a topic's past records too, not only each key's current value.
+ */
 const example = {
   name: 'shop',
   issuer: 'https://id.example',
@@ -44,6 +54,7 @@ export function VisitorsView() {
   );
 }
 
+/** Asks the cluster what a pasted token would be allowed to do, and shows the explanation. */
 function TokenExplainer() {
   const lines = useSignal<readonly string[]>([]);
   const explain = async (token: string) => {

@@ -1,4 +1,6 @@
-// The limits of a `changeSchedule` request. The node enforces them, and the SDK and restores size their requests by them.
+// The limits of the admin request `changeSchedule`, which schedules and cancels *jobs*: records that the cluster stores now and
+// appends to their topic later. The broker enforces these limits. The SDK, and the restore of a backup, split their jobs into
+// requests that fit.
 
 export const scheduleLimits = {
   /** The maximum number of jobs that one request may schedule or cancel. */

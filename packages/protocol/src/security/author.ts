@@ -1,5 +1,13 @@
-// The author of a record is the visitor that wrote it. The node that a visitor is connected to names it in two headers of each
-// record, in place of any that the visitor has sent. The records of trusted clients are stored as they are.
+// Tells a consumer which end user wrote a record, in a way that the user cannot forge.
+//
+// A *visitor* is a client that logs in with a limited token, typically a web page. It is the *author* of the records that it
+// writes. The node that it is connected to names it in two headers of each record, in place of any such headers that the visitor
+// has sent (ts/gateway/authorization/visitor-writes.ts). The SDK turns them into the record's `author` and `authorIssuer`. All
+// other clients are *trusted*, and their records are stored as they are.
+//
+// Say the user `backend` issues a token with the subject `ann`. Her records get `millrace.author: ann` and
+// `millrace.author.issuer: User:backend`. Tokens can also come from an identity provider that a *rule set* (a named entry in the
+// cluster's login configuration) accepts. If that set is `shop`, the issuer header is `Visitor:shop`.
 
 import type { Principal } from './principal.js';
 

@@ -1,3 +1,16 @@
+// Opens a WebSocket to one of the cluster's nodes and logs in. Each `Connection` (connection.ts) has one dialer. It starts a
+// *search* when it has no WebSocket, or when its node is silent or cut off from the cluster and it wants a better one.
+//
+// An *attempt* opens a WebSocket to one address and sends Hello, the message with the client's credentials. It succeeds when the
+// node responds with Welcome. A *round* is one attempt for each address, and the dialer pauses between rounds. The first
+// acceptable Welcome ends the search, and the other attempts are closed.
+//
+// The dialer moves on when an attempt fails or takes too long. Say the addresses are A and B, and A has not opened after 1.5 s.
+// The dialer then tries B, but leaves the attempt at A running, so either can win. That attempt is closed only when the next
+// round dials A again, because a browser does not open two WebSockets to one address at the same time.
+//
+// A single address is treated as a list of one. It may be a load balancer, where each attempt can reach another node.
+
 import { type Backoff, backoffMs } from '@millrace/common/async';
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Credentials, Welcome } from '@millrace/protocol/proto/generated/messages';
@@ -15,13 +28,6 @@ import {
   type Transport,
   type TransportEvents,
 } from './transport.js';
-
-// Finds a node that welcomes the client, either because it has no connection or because it wants a better one.
-//
-// The dialer tries the addresses in turn, and pauses after each round. It moves on when an attempt fails or takes too long. A slow
-// attempt continues, and may still win, until its address has its next turn. A browser would not open two at once.
-//
-// One address is simply a list of one. It may be a load balancer, where each attempt can reach another node.
 
 export interface DialerSettings {
   readonly urls: readonly string[];
@@ -43,19 +49,20 @@ export interface ConnectionRuntime {
   readonly isInProcess?: boolean;
 }
 
-/** A WebSocket that a node has welcomed. */
+/** The result of a search: an open WebSocket on which a node has sent Welcome. */
 export interface Link {
   readonly url: string;
   readonly transport: Transport;
   readonly welcome: Welcome;
-  /** The credentials in its Hello. */
+  /** The credentials that the client has sent in Hello. */
   readonly login: Draft<Credentials> | undefined;
   /** Takes over the transport's events. */
   listen(events: Omit<TransportEvents, 'onOpen'>): void;
 }
 
+/** What the dialer asks of, and reports to, the `Connection` that owns it. */
 export interface DialerPorts {
-  /** Whether the client has a connection that it may keep. */
+  /** Whether the client has an open connection, which it keeps if the search finds no better node. */
   isOpen(): boolean;
   /** Whether this node is better than the one that the client is connected to. */
   isBetter(welcome: Welcome): boolean;
@@ -73,7 +80,10 @@ interface Attempt {
   events: Omit<TransportEvents, 'onOpen'>;
   login: Draft<Credentials> | undefined;
   hasOpened?: boolean;
-  /** Set until the first attempt of `check` has had its time. A Welcome that arrives earlier waits in `welcome`. */
+  /**
+   * True during the grace period of `check`, for its attempt at the current address. A Welcome that arrives in that period is
+   * kept in `welcome`, and is judged again when the period ends.
+   */
   isEarly: boolean;
   welcome?: Welcome;
 }
@@ -84,9 +94,15 @@ const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpec
 /** Error codes that another token may fix. */
 const tokenCodes: ReadonlySet<string> = new Set(['authentication-failed', 'session-ended', 'limit-exceeded']);
 
-/** How long the first attempts may take to open, because the next one may reach another node. */
+/**
+ * The first attempts of a search get this short time to open, instead of `connectTimeoutMs`, because the next attempt may reach a
+ * healthy node. After a lost connection, that applies to at least `attemptsCount` attempts.
+ */
 const hurried = { timeoutMs: 1_500, attemptsCount: 3 };
-/** The pause between rounds while the client has a connection. It is long so that they do not add to a cluster's trouble. */
+/**
+ * The pause between rounds while the client still has a connection. It is long, so that searching clients add little load to a
+ * cluster that is already in trouble.
+ */
 const openBackoff = { initialMs: 500, maxMs: 5_000 };
 /** A connection that is lost sooner counts as a failed attempt. Otherwise nodes that drop every client would get no backoff. */
 const stableAfterMs = 1_000;
@@ -94,7 +110,10 @@ const stableAfterMs = 1_000;
 export class Dialer {
   /** Set while the token provider fails or its tokens are rejected. */
   tokenError: Error | undefined;
-  /** The latest `Limits.paceMs` of a node. */
+  /**
+   * How much the node has last asked this client to slow down. A node with very many web clients sets it, and it is otherwise 0.
+   * An attempt gets at least this long to open, and a reconnect is delayed by a random time of up to a third of it.
+   */
   paceMs = 0;
   readonly #settings: DialerSettings;
   readonly #runtime: ConnectionRuntime;
@@ -103,11 +122,14 @@ export class Dialer {
   #clusterId: string | undefined;
   /** The attempts in progress, by URL. */
   readonly #attempts = new Map<string, Attempt>();
-  /** The attempt that the timer is running for. */
+  /** The newest attempt, whose failure or timeout starts the next one. Undefined during a pause. */
   #awaited: Attempt | undefined;
   /** Set from the start of a search until its end. */
   #cancelTimer: (() => void) | undefined;
-  /** Set from an upgrade request with Hello until the next message. A proxy may reject the header, so it is not repeated. */
+  /**
+   * To save a round trip, Hello can go in a header of the HTTP upgrade request. This is true from such a request until any
+   * message arrives. Meanwhile further attempts leave the header out, because a proxy may be rejecting it.
+   */
   #isUpgradeHelloUnanswered = false;
   #nextIndex = 0;
   /** Attempts since the last stable connection. */
@@ -135,12 +157,12 @@ export class Dialer {
     return reasons.join('; ') || 'not connected yet';
   }
 
-  /** A random delay that keeps the clients of a crowded node from all arriving at once. */
+  /** A random delay that keeps the many clients of one node from all reconnecting at once. */
   get spreadMs(): number {
     return (this.#runtime.random() * this.paceMs) / 3;
   }
 
-  /** Starts at the address after that of the last connection, unless a search is in progress. */
+  /** Starts a search at the address after that of the last connection. Does nothing if a search is in progress. */
   start(delayMs: number): void {
     if (this.#cancelTimer !== undefined) return;
     if (this.#connected === undefined) {
@@ -152,7 +174,10 @@ export class Dialer {
     this.#continue(delayMs);
   }
 
-  /** Starts at the address of the open connection, and accepts no other node for `graceMs`. */
+  /**
+   * Starts a search because the current node is silent. It dials the current address first, to see whether that node still
+   * responds, and accepts no other node for `graceMs`.
+   */
   check(graceMs: number): void {
     if (this.#cancelTimer !== undefined) return;
     this.#nextIndex = this.#settings.urls.indexOf(this.#connected?.url ?? '');
@@ -160,7 +185,7 @@ export class Dialer {
     this.#dial(graceMs);
   }
 
-  /** Ends a pause. */
+  /** Starts the next attempt now, if the search is in a pause. */
   hurry(): void {
     if (this.#cancelTimer !== undefined && this.#awaited === undefined) this.#dial();
   }
@@ -179,7 +204,8 @@ export class Dialer {
   /** Records why a WebSocket has closed, and returns a description. */
   recordClose(url: string, { code, reason }: CloseInfo): string {
     const cause = reason || (code === 1006 ? `cannot reach ${url}` : `closed with code ${code}`);
-    // The node's own close codes follow an error message, which says more.
+    // Codes from `closeCodeBase` on are Millrace's own. The node sends an error message before it closes with one, and that more
+    // detailed message is already recorded.
     if (code < closeCodeBase && (reason !== '' || code !== closedNormally)) this.recordFailure(url, cause);
     return cause;
   }
@@ -198,6 +224,7 @@ export class Dialer {
     else this.#refuse(url, error);
   }
 
+  /** Notes that retrying this address cannot help. Once that holds for all addresses, a client without a connection gives up. */
   #refuse(url: string, error: Error): void {
     if (!this.#ports.isOpen() && this.#refused.add(url).size === this.#settings.urls.length) this.#ports.onFatal(error);
   }
@@ -224,7 +251,10 @@ export class Dialer {
     this.#after(Math.max(delayMs, pauseMs), () => this.#dial());
   }
 
-  /** A token is fetched while the client dials. If its function returns at once, it is still in time for the upgrade request. */
+  /**
+   * Starts the next attempt. If a token is needed, it is fetched in parallel. The attempt waits for one microtask, so that a
+   * token from a provider that returns at once can still go in the upgrade request.
+   */
   #dial(graceMs?: number): void {
     const source = this.#settings.credentials;
     const fetching = source?.current === undefined ? source?.get() : undefined;
@@ -270,7 +300,8 @@ export class Dialer {
     };
     this.#attempts.set(url, attempt);
     this.#awaited = attempt;
-    // A new client does not know how slow its link is, so it hurries only while it has untried addresses.
+    // A client that has never connected does not know how slow its network is, so it uses the short timeout only while it has
+    // untried addresses.
     const isHurried = this.#attemptsCount <= Math.max(urls.length - 1, this.#connected ? hurried.attemptsCount : 0);
     const hurriedMs = Math.min(Math.max(hurried.timeoutMs, 2 * this.#openingMs), connectTimeoutMs);
     const timeoutMs = graceMs ?? Math.max(isHurried ? hurriedMs : connectTimeoutMs, this.paceMs);
@@ -360,14 +391,16 @@ export class Dialer {
       );
       return `the node belongs to cluster ${welcome.clusterId}, not to ${id}`;
     }
-    // A new client tries every address once before it settles for an isolated node. A client that is failing over does not: all
-    // nodes are isolated for a moment when the controller dies.
+    // An isolated node is one that knows no controller or has been fenced. A new client tries every address once before it
+    // accepts such a node. A client that is failing over accepts it at once, because all nodes are isolated for a moment when the
+    // controller dies.
     const { length } = this.#settings.urls;
     if (welcome.isIsolated && id === undefined && length > 1 && this.#attemptsCount <= length)
       return 'the node knows no controller';
     return this.#ports.isOpen() && !this.#ports.isBetter(welcome) ? 'the node is no better than the present one' : undefined;
   }
 
+  /** Closes an attempt, and counts it as failed. */
   #passOver(attempt: Attempt, reason: string): void {
     if (this.#abandon(attempt)) this.#fail(attempt, { code: closedNormally, reason });
   }
@@ -388,7 +421,8 @@ export class Dialer {
     this.#attempts.delete(attempt.url);
     if (!attempt.hasOpened) this.tokenError = undefined;
     this.#fail(attempt, closed);
-    // A client that has been connected keeps trying: the node may be restarted once more, with its earlier settings.
+    // A rejected upgrade request is final only for a client that knows no cluster yet. Any other keeps trying, because the node
+    // may have been restarted with wrong settings that will be corrected.
     if (closed.isRejected && this.#clusterId === undefined)
       this.#refuse(attempt.url, new ConnectionError('connection-rejected', closed.reason));
   }

@@ -1,16 +1,25 @@
+// Pings the node of an open connection, and decides when the client should look for another node. `Connection` (connection.ts)
+// creates one watch for each WebSocket, and searches (dialer.ts) for as long as the watch reports `trouble`. The client moves
+// only after a better node has accepted its login with a Welcome message. So the same rules work for a list of addresses and for
+// the one address of a load balancer.
+//
+// There are two kinds of trouble:
+//
+// - The node is *silent* if no message follows a ping. That does not prove that it is frozen: a large message may be crossing a
+//   slow network, or the client's own event loop may have been blocked. So the client runs a *check*: it opens a second
+//   connection to the same address, and accepts no other node for a grace period of 1 s. It stays if its own node sends Welcome
+//   there, or if any message arrives on the first connection. Otherwise it moves. The next node may send the same large message,
+//   so `Connection` doubles the grace period each time that it leaves a young connection this way.
+// - The node is *cut off* if it reports that it is *isolated* (it knows no controller, or has been fenced), or that it cannot
+//   reach a partition leader. The client leaves it only for a node that is not cut off. So when the whole cluster has no
+//   controller, clients stay where they are.
+//
+// Say a node freezes after a message at 0 s. The client pings at 1.2 s, and starts a check at 2 s. From 3 s on, it may move to
+// another node. If it has found none by 3.2 s, the watch reports a *stall*, which tells consumers that they may be missing
+// records. If there is still no message `pingTimeoutMs` after the ping, the connection is closed.
+
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Welcome } from '@millrace/protocol/proto/generated/messages';
-
-// Pings the node of an open connection, and decides when to look for another. The client leaves only for a node that has welcomed
-// it and is better, so the same rules hold for a list of addresses and for the one address of a load balancer.
-//
-// Silence alone does not show that a node is frozen: a large message may be crossing a slow link, or the client's own event loop
-// may have been blocked. The client therefore dials the same address first, and accepts no other node for a second. It stays if
-// its own node welcomes it, or if any message arrives. Otherwise it moves, and the next node may send the same large message. Each
-// move from a new connection therefore doubles that second, until the message gets through.
-//
-// A node that is cut off from its cluster is left only for one that is not. When the whole cluster has no controller, clients stay
-// where they are.
 
 type NodeStatus = Pick<Welcome, 'isIsolated' | 'hasUnreachableLeader'>;
 
@@ -22,29 +31,32 @@ export interface NodeWatchPorts {
   readonly random: Random;
   /** The node is considered dead if it sends nothing for this long after a ping. */
   readonly pingTimeoutMs: number;
-  /** A crowded node asks for fewer pings and more patience with this. */
+  /** A node with very many web clients asks them to slow down by this time, which stretches most delays here. It is usually 0. */
   paceMs(): number;
   ping(): void;
   /** `trouble` may have changed. */
   onChange(): void;
-  /** Pushes may be missing since `sinceMs`, on the monotonic clock. */
+  /** The client may be missing messages that were due since `sinceMs`, on the monotonic clock. */
   onStall(sinceMs: number): void;
   onDead(): void;
 }
 
-/** A silence of this length causes a ping. It exceeds the interval of heartbeats, so a connection that gets them pings rarely. */
+/**
+ * The client pings after this long without a message. It exceeds the 1 s between the heartbeats that a node sends for live
+ * tables, so a connection that gets those pings rarely.
+ */
 const quietMs = 1_200;
 /** A busy connection pings this often, to learn whether its node is cut off. */
 const busyMs = 5_000;
-/** After a ping, these times without any message start a check of the node, and report a stall. */
+/** If no message follows a ping, the node counts as silent after `checkMs`, and a stall is reported after `stallMs`. */
 const unanswered = { checkMs: 800, stallMs: 2_000 };
 /** The pause before the next check, if the node has passed one. */
 const recheckMs = 5_000;
-/** Every node is isolated for a moment when the controller dies, so a shorter isolation is no stall. */
+/** An isolation counts as a stall only after this long, because every node is isolated for a moment when the controller dies. */
 const isolatedMsMin = 5_000;
 
 export class NodeWatch {
-  /** Whether the node has been isolated for a while. */
+  /** Whether the node has been isolated for at least `isolatedMsMin`. */
   isIsolated = false;
   readonly #ports: NodeWatchPorts;
   readonly #welcome: Welcome;
@@ -57,7 +69,7 @@ export class NodeWatch {
   #cutOffSinceMs: number | undefined;
   #isolatedSinceMs: number | undefined;
   #cancelPing: (() => void) | undefined;
-  /** Cancel the timers that run while no message has arrived since a ping. */
+  /** The cancel functions of the timers that wait for a message after a ping. Empty once a message has arrived. */
   #waits: (() => void)[] = [];
 
   constructor(ports: NodeWatchPorts, welcome: Welcome) {
@@ -81,13 +93,14 @@ export class NodeWatch {
     this.#ports.onChange();
   }
 
-  /** Takes the Welcome, which starts the watch, and then each Pong. */
+  /** Handles the status that the node reports: first in its Welcome, which starts the watch, and then in each Pong. */
   onStatus(status: NodeStatus): void {
     const nowMs = this.#ports.clock.monotonicMs();
     const [cutOffSinceMs, isolatedSinceMs] = [this.#cutOffSinceMs ?? nowMs, this.#isolatedSinceMs ?? nowMs];
     this.#cutOffSinceMs = isCutOff(status) ? cutOffSinceMs : undefined;
     this.#isolatedSinceMs = status.isIsolated ? isolatedSinceMs : undefined;
-    // A crowd must not start to move at the first report, which many failovers cause.
+    // Many ordinary failovers make a node report this briefly. A node with very many clients must not lose them all for that, so
+    // the reports must last for a quarter of `paceMs`.
     this.#isCutOff = isCutOff(status) && nowMs - cutOffSinceMs >= this.#ports.paceMs() / 4;
     this.isIsolated = status.isIsolated && nowMs - isolatedSinceMs >= isolatedMsMin;
     this.#schedulePing();
@@ -98,13 +111,14 @@ export class NodeWatch {
   /** Whether to move to the node that has sent this Welcome on another connection. */
   isBetter(other: Welcome): boolean {
     if (other.nodeId !== this.#welcome.nodeId) return this.#isSilent || (this.#isCutOff && !isCutOff(other));
+    // The client's own node has responded on the second connection, so it has passed the check.
     if (this.#isSilent) this.#checkAfter(Math.max(recheckMs, this.#ports.paceMs()));
     this.#isSilent = false;
     this.onStatus(other);
     return false;
   }
 
-  /** Pings as soon as that does not follow another ping too closely. */
+  /** Called when an expected message is late. Pings early, but no sooner than `quietMs` after the last ping. */
   suspect(): void {
     if (this.#isSuspected) return;
     this.#isSuspected = true;
@@ -151,7 +165,7 @@ export class NodeWatch {
     return Math.min(latestMs, this.#isSuspected ? this.#lastPingMs + quietMs : this.#lastMessageMs + Math.max(quietMs, paceMs));
   }
 
-  /** Messages do not move the timer. It checks again when it fires. */
+  /** Sets the timer for the next ping. It is not reset for every message. Instead it recomputes the due time when it fires. */
   #schedulePing(): void {
     const { clock } = this.#ports;
     this.#cancelPing?.();

@@ -1,3 +1,11 @@
+// Reads a topic backwards, one page at a time, as a chat does when its user scrolls up. `readHistory` implements
+// `client.history`. Streams (table/stream.ts) use `readPage` for older records, and consumers use `requestPage` to start at the
+// last N records.
+//
+// The node merges the partitions by timestamp. A page is returned with a *token* for the next older page: the topic's ID and, for
+// each partition, the offset below which to continue. Say the token is `ID.70.45`. The next page then has the newest records that
+// are below offset 70 in partition 0, or below offset 45 in partition 1.
+
 import { unlessAborted } from '@millrace/common/async';
 import { isTopicId, type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
@@ -16,7 +24,10 @@ export interface HistoryOptions<Key, Value>
   extends Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'onError' | 'signal'> {
   /** Only the records that match are counted and returned. */
   readonly filter?: RecordFilter | undefined;
-  /** How many records to read, from all partitions together. Invalid ones count, so a page can have fewer or none. Default: 100. */
+  /**
+   * How many records to read, from all partitions together. Records that cannot be deserialized count, although they are left
+   * out, so a page can have fewer or none. Default: 100.
+   */
   readonly limit?: number | undefined;
   /** The `before` of a page, to get the records that precede it. Without it, the page has the newest records. */
   readonly before?: string | undefined;
@@ -75,7 +86,7 @@ export async function readHistory<Key, Value>(
   return { records, before: before && [before.topicId, ...before.offsets].join('.') };
 }
 
-/** A token is not a credential, and grants no access. */
+/** Parses a page's token. It needs no signature, because it is only a position and grants no access. */
 function parseToken(token: string): HistoryPosition {
   const [topicId = '', ...numbers] = token.split('.');
   const offsets = numbers.map(Number);
@@ -107,8 +118,11 @@ export async function readPage(context: Context, query: HistoryQuery, deserializ
 }
 
 /**
- * Asks the node until it has sent `limit` records and found an older one, or until none is left. `onBatch` gets the batches newest
- * first. `ends` has the offset at which a query without `before` began in each partition.
+ * Requests one page, which can take several responses. It continues until the node has sent `limit` records and has seen an older
+ * one that matches, or until nothing is left. So the result has a `before` only if there is an older page.
+ *
+ * `onBatch` gets the batches newest first. For a query without `before`, the result's `ends` has the offset in each partition
+ * from which the page was read backwards.
  */
 export async function requestPage(
   context: Context,

@@ -1,4 +1,15 @@
-// A queue in terms of jobs instead of offsets, for the CLI and the console.
+// Counts the jobs of a queue by their state, for the CLI's `group` command and the console's group page.
+//
+// A *queue* is a share group (KIP-932), and a *job* is a record of one of its topics. The group's status has offsets and lags,
+// from which this file derives what an operator wants to know. Three counts are part of a partition's lag:
+//
+// - `locked` records are held by a worker, which is a member of the group.
+// - `postponed` records will be delivered again after a delay.
+// - `archiving` records have failed for good, and are still to be copied to the dead-letter topic.
+//
+// A job is *due* if it is in the lag and is neither postponed nor archiving. Say the lag is 100, with 10 locked, 5 postponed and
+// 2 archiving. Then 93 jobs are due: 10 are running, and 83 are waiting. *Scheduled* jobs are not in the lag, because the cluster
+// appends them to the topic only when their time comes.
 
 import type { GroupPartitionStatus, GroupStatus } from '@millrace/protocol/admin/group-status';
 import type { Client } from '../client.js';
@@ -13,11 +24,11 @@ export interface JobCounts {
   readonly scheduled: number | undefined;
   /** The records of the dead-letter topic, and those that are still to be written. */
   readonly dead: number | undefined;
-  /** The timestamp of the oldest job that is waiting or running, in the 32 partitions that lag most. */
+  /** The timestamp of the oldest job that is waiting or running. Only the 32 partitions with the most such jobs are read. */
   readonly oldestAt: number | undefined;
   /** When the next scheduled job is due. */
   readonly nextAt: number | undefined;
-  /** Why scheduled jobs that are due cannot be appended. */
+  /** Why scheduled jobs whose time has come cannot be appended to their topic. Undefined if nothing is wrong. */
   readonly problem: string | undefined;
 }
 
@@ -56,6 +67,7 @@ export async function countJobs(client: Client, { partitions, deadLetterTopic }:
   };
 }
 
+/** Reads the partition's first due job, which is at `dueOffset`, and returns its timestamp. */
 async function firstDueTimestamp(client: Client, { topic, partition, dueOffset = 0 }: GroupPartitionStatus) {
   const signal = AbortSignal.timeout(readTimeoutMs);
   for await (const { timestamp } of client.read({ topic, partition, from: { offset: dueOffset }, maxBytes: 1, signal }))

@@ -1,3 +1,11 @@
+// Implements `client.schedule` and `client.cancel`. A *job* is a record that the cluster stores now and appends to its topic
+// later, either once or at an interval. The cluster's scheduler keeps the time, so the client need not stay connected
+// (docs/internals/scheduler.md).
+//
+// This file validates each call, and batches the calls of one topic into `changeSchedule` admin requests. A request may name each
+// job ID only once. Say the application schedules `a` and `b`, and then cancels `a`, without awaiting in between. The first
+// request schedules both jobs. The second cancels `a`, and is sent when the first has its response.
+
 import { latin1Of } from '@millrace/common/bytes';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
 import { jobTooLarge, scheduleLimits } from '@millrace/protocol/admin/schedule';
@@ -17,8 +25,8 @@ export type ScheduledRecord<Value = Bytes, T = string> = Omit<ProducerRecord<Byt
 
 export interface ScheduleOptions<Value = Bytes> {
   /**
-   * Names the job within its topic. Another call with this ID replaces the job, and a delay starts anew. Only an identical
-   * repeating job keeps its time. Default: a random ID.
+   * Names the job within its topic. Another call with this ID replaces the job, and its delay starts anew. The exception is a
+   * repeating job that is scheduled again unchanged: it keeps its next due time. Default: a random ID.
    */
   readonly id?: string | undefined;
   /** When the job is due, by the cluster's clock: a Date, or milliseconds since the Unix epoch. */
@@ -42,6 +50,7 @@ export interface ScheduledJob {
 
 type Job = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 
+/** A `schedule` or `cancel` call that waits for its response. `size` estimates its bytes in the request. */
 interface Call {
   readonly id: string;
   /** Absent for `cancel`. */
@@ -55,7 +64,7 @@ const { idsMax, idLengthMax, sizeMax } = scheduleLimits;
 
 const between = (min: number, max: number) =>
   rule(`a number from ${min} to ${max}`, (value) => typeof value === 'number' && value >= min && value <= max);
-/** A smaller number is most likely in seconds. */
+/** A time in milliseconds since the Unix epoch. A number below 1e11 (the year 1973) is most likely in seconds by mistake. */
 const aTime = between(1e11, 9_999_999_999_999);
 const anId = rule(
   `a string of 1 to ${idLengthMax} characters`,
@@ -78,8 +87,12 @@ const rounded = (time: Date | number | undefined) => (time === undefined ? undef
 export class Schedules {
   readonly #context: Context;
   readonly #admin: Admin;
+  /** For each topic with unfinished calls: those that are not sent yet, and a promise that resolves when all have ended. */
   readonly #topics = new Map<string, { readonly calls: Call[]; readonly sent: Promise<void> }>();
-  /** With these, the node refuses a copy of a request that arrives after a later one. */
+  /**
+   * All requests of this client have this ID and a rising sequence number. The node can thus refuse a delayed copy of a request
+   * that arrives after a later request.
+   */
   readonly #requestId = randomId().slice(0, 16);
   #sequence = 0;
 
@@ -142,7 +155,8 @@ export class Schedules {
       }
       const sent = calls.splice(0, ids.size);
       await this.#send(topic, name, sent).catch((error: MillraceError) => {
-        // After an outage as long as the timeout, the later calls have waited that long too.
+        // A retriable error gets here only after retries for the whole timeout. The calls that are queued behind the request have
+        // been waiting through the same outage, so they fail too.
         for (const { reject } of error.retriable ? [...sent, ...calls.splice(0)] : sent) reject(error);
       });
     }

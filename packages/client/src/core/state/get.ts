@@ -1,5 +1,8 @@
-// Reads one key. The node finds the record (docs/internals/keys.md), and returns a batch that has only that record, or no bytes
-// if the key has no value. `update` uses the same steps: `readKey` requests, `recordOf` decodes, and `deserialized` deserializes.
+// Implements `client.get`, which reads the latest record of one key from a topic. The node does the search
+// (docs/internals/keys.md). It responds with a record batch that has only that record, or with no bytes if the key has no value.
+//
+// A read has three steps, which `client.update` (update.ts) also calls one by one: `readKey` sends the request, `recordOf` takes
+// the record out of the batch, and `deserialized` applies the application's deserializers.
 
 import { unlessAborted } from '@millrace/common/async';
 import type { GetRecordRequest, GetRecordResponse } from '@millrace/protocol/proto/generated/messages';
@@ -21,7 +24,10 @@ import { deserializersOf, prepareFor } from '../serde.js';
 
 export interface GetOptions<Key, Value>
   extends Pick<FetchOptions<Key, Value>, 'keyDeserializer' | 'valueDeserializer' | 'signal'> {
-  /** Gets the key's record if a deserializer or a schema rejects it, and the key then has no value. Without it, the call rejects. */
+  /**
+   * Called with the error if a deserializer or a schema rejects the key's record. The key then counts as having no value. Without
+   * `onError`, the call rejects.
+   */
   readonly onError?: OnInvalid | undefined;
 }
 
@@ -45,6 +51,10 @@ export async function getRecord<Key, Value>(
   return deserialized(await recordOf(context, topic, await unlessAborted(reply, options.signal)), options);
 }
 
+/**
+ * Sends the request, with retries. Only `update` sets `turnMs` and `hasConflicted`. They ask for a *turn*: a period in which the
+ * node makes other clients' updates of the key wait.
+ */
 export function readKey(
   context: Context,
   { topic, key, turnMs, hasConflicted }: Draft<GetRecordRequest> & { readonly topic: string },
@@ -72,7 +82,10 @@ export async function recordOf(context: Context, topic: string, { partition, bat
 const invalidHint =
   'with the option onError, get and update treat the key as having no value, so update can replace or delete it';
 
-/** Rejects by default if the record is invalid. Otherwise `update` would overwrite old rows after a change of their schema. */
+/**
+ * Deserializes a record. If that fails and there is no `onError`, this rejects instead of reporting "no value". Otherwise
+ * `update` would silently overwrite the values that were written before a change of their schema.
+ */
 export async function deserialized<Key, Value>(record: ConsumerRecord | undefined, options: GetOptions<Key, Value>) {
   if (record === undefined) return undefined;
   const deserializers = deserializersOf(options);

@@ -1,6 +1,8 @@
-// Keeps the fields of a stored value that this client's schema does not know.
+// Keeps the fields of a stored value that this client's schema does not know. `client.update` (update.ts) reads a key's JSON
+// value, parses it with a schema such as one from zod, passes the schema's output to the application's update function, and
+// writes the result. It calls `findUnknownFields` before that function, and applies the returned `Restore` to the result.
 //
-// Say a deploy adds `tags` to a ticket, and a page that was opened earlier closes a ticket. Its schema strips `tags`, so the
+// Say a deploy adds `tags` to a ticket, and a web page that was opened earlier closes a ticket. Its schema strips `tags`, so the
 // update function never sees them, and writing its result would delete them. So `update` puts each stripped field back where it
 // was.
 //
@@ -24,11 +26,11 @@ import { invalidArgument } from '../errors.js';
 /** Takes the updated version of a value, and returns it with the stored version's unknown fields. */
 type Restore = (next: unknown) => unknown;
 
-/** Another writer can nest a value deeply enough to overflow the stack. */
+/** The comparison stops at this depth, because another writer could nest a value deeply enough to overflow the stack. */
 const depthMax = 100;
 const origin = Symbol('restores the unknown fields of this object');
 
-/** An instance of a class is left alone, because a copy would lose its `toJSON`. */
+/** Whether this is a plain object. An instance of a class is left alone, because a copy would lose its `toJSON`. */
 const isRecord = (value: unknown): value is object =>
   Object(value) === value && Object.getPrototypeOf(value) === Object.prototype;
 
@@ -38,7 +40,10 @@ export function findUnknownFields(stored: unknown, output: unknown): Restore | u
   return restore && ((next) => restoreMoved(restore(next)));
 }
 
-/** Restoring an object removes its mark, so those that still have one have moved. */
+/**
+ * The second pass, which restores the objects that the update function has moved. The first pass has replaced each object that it
+ * restored with a copy without a mark, so any object that still has a mark is in a new place.
+ */
 function restoreMoved(value: unknown): unknown {
   const next: unknown = Object(value)[origin]?.(value) ?? value;
   if (Array.isArray(next)) return next.map(restoreMoved);

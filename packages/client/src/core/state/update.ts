@@ -1,11 +1,18 @@
-// Read-modify-write of one key, with optimistic concurrency (docs/internals/keys.md).
+// Implements `client.update`: a read-modify-write of one key of a topic, with optimistic concurrency (docs/internals/keys.md).
 //
 // Say a counter is 10 at offset 104. An update reads it, calls the user's function, and writes 11 on the condition that the key
 // is still at 104. If another client has written first, the write conflicts, and all three steps run again.
 //
 // With retries alone, the client nearest to the leader would always win. So the read after a conflict waits for a *turn*, a
-// period in which other updates of the key wait (ts/gateway/operations/key-turns.ts). The write ends the turn. An update that
-// writes nothing ends it with an empty `writeRecord`, or else the others would wait until it times out.
+// period in which the node makes other updates of the key wait (ts/gateway/operations/key-turns.ts). The write ends the turn. An
+// update that writes nothing ends it with an empty `writeRecord`, or else the others would wait until it times out.
+//
+// A topic that is *declared* with `defineTopic` may have a schema, and the user's function then gets the schema's output instead
+// of the stored JSON. Writing that back has two dangers:
+//
+// - The schema may strip fields that it does not know. They are put back before the write (unknown-fields.ts).
+// - The schema may transform the value. If it multiplies by 100, a stored 5 is read as 500, and writing that back would make it
+//   50,000. The update detects that a value would be *transformed again*, and refuses to build on it.
 
 import { unlessAborted } from '@millrace/common/async';
 import {
@@ -36,7 +43,7 @@ import { rejectWrite, type WriteProgress, writeIf } from './write.js';
 /** Returns the key's next value, `null` to delete the key, or `undefined` to leave it as it is. It may be called several times. */
 export type Updater<Old, Next> = (old: Old | undefined) => Next | null | undefined | PromiseLike<Next | null | undefined>;
 
-/** `T`, in which arrays may be readonly, as those of a `const` type parameter are. */
+/** Like `T`, but its arrays may be readonly at any depth. TypeScript infers readonly arrays for a `const` type parameter. */
 export type OrReadonly<T> =
   | T
   | (T extends readonly (infer Element)[]
@@ -60,7 +67,7 @@ const updateShape: Shape<Options> = { ...getShape, valueSerializer: aFunction, h
 /** The longest that other clients wait for this one's turn. It doubles with each conflict, so a slow function succeeds too. */
 const turnMs = { initial: 1000, max: 8000 };
 
-/** Runs a client's updates. Those of one key run one after the other, because all but one would fail. */
+/** Runs a client's updates. Updates of the same key run one after the other, because in parallel all but one would conflict. */
 export class Updates {
   readonly #context: Context;
   /** Resolves when the last update of each key has ended. */
@@ -85,7 +92,7 @@ export class Updates {
     const progress: WriteProgress = { mayBeStored: false, signal: options.signal };
     const run = async () => {
       await previous;
-      // A function that never returns must not block the key forever.
+      // A user's function that never returns must not block the key forever, so the next update may start after 8 s.
       const cancel = this.#context.clock.after(turnMs.max, end);
       return this.#run(topic, bytes, change, options, timeoutMs, progress).finally(cancel);
     };
@@ -125,36 +132,42 @@ export class Updates {
       try {
         let old = await deserialized(stored, readOptions);
         const isTransformed = old !== undefined && isTransformedAgain(given, old.value);
-        // A writer can choose such a value, so with `onError` it counts as invalid, and `change` never sees it.
+        // A hostile writer could store a value that is transformed again, to block all updates of the key. So with `onError`, the
+        // value is reported as invalid, and `change` is called as if the key had none.
         if (stored && isTransformed && onError) {
           onError(new RecordError('corrupt-data', stored, 'the value cannot be updated', { cause: transformedAgain(topic) }));
           old = undefined;
         }
+        // Deserializes the record once more without the schema, to find the fields that the schema has stripped.
         const unchecked =
           old && isDeclared(given) && given.schema && withDeserializers(options, [{ ...given, schema: undefined }]);
         const restore = unchecked && findUnknownFields((await deserialized(stored, unchecked))?.value, old?.value);
         const next = await change(old?.value as never);
         signal?.throwIfAborted();
-        // `change` may have modified the old value.
+        // There is nothing to write. The record is deserialized anew, because `change` may have modified the old value in place.
         if (next === undefined || (next === null && stored === undefined))
           return old && (await deserialized(stored, readOptions));
         if (remainingMs() === 1) throw new TimeoutError('timed-out', `update: nothing was written within ${timeoutMs} ms`, true);
         if (next !== null && isTransformed && !onError) throw transformedAgain(topic);
         let whole = restore ? restore(next) : next;
-        // A field that one variant of a union strips may count in another, and a writer may have planted it for that.
+        // Restored fields must not change what readers get. Say the schema is a union that strips `discount` from a draft, but
+        // keeps it in an order. A hostile writer could store a draft with a discount, which would take effect when this update
+        // turns the draft into an order.
         if (stored && whole !== next && isDeclared(given) && isReadDifferently(given, next, whole)) {
           if (!onError) throw changedByUnknown(topic);
           onError(new RecordError('corrupt-data', stored, 'its unknown fields are dropped', { cause: changedByUnknown(topic) }));
           whole = next;
         }
         const bytes = serializeValue(given, whole, valueSerializer);
-        // If the replacement is no better, the schema is at fault, and every update would start again from no value.
+        // The old value was treated as invalid. If the new one would be transformed again too, the schema is at fault and not a
+        // writer. The update must then fail, or every later one would also discard the key's value.
         if (stored && isTransformed && bytes !== null) {
           const replacement = await deserialized({ ...stored, value: bytes }, readOptions);
           if (replacement && isTransformedAgain(given, replacement.value)) throw transformedAgain(topic);
         }
         value = bytes;
       } finally {
+        // No write will follow, so an empty request ends the turn.
         if (value === undefined && read.hasTurn)
           connection.request({ writeRecord: { topic, key } }, 'writeRecord').catch(() => undefined);
       }
@@ -168,6 +181,8 @@ export class Updates {
           progress,
         );
         if (value === null) return undefined;
+        // Builds the record as a later read would return it. If this client is a visitor (it has a limited token, as a web page
+        // does), the node has named it as the record's author.
         const named = headers.map((header) => ({ name: headerDecoder.decode(header.name), value: header.value }));
         const identity = connection.welcome?.identity;
         const by = identity?.isVisitor && { author: identity.author, authorIssuer: identity.principal };

@@ -1,9 +1,11 @@
-// Conditional writes (docs/internals/keys.md). They bypass a producer's batches and sequence numbers, because a conflict would
-// leave a gap in the sequence and fail other records.
+// Conditional writes (compare-and-set), for `client.update` and for `producer.send` with `ifOffset`. The node stores such a
+// record only if the latest record of its key is still the one that the writer expects, and otherwise responds with a conflict
+// (docs/internals/keys.md). These writes bypass a producer's batches and sequence numbers, because a conflict would leave a gap
+// in the sequence and fail other records.
 //
 // Sending a write again is still safe. Say it expects offset 104 and is stored at 106, but the response is lost. The retry cannot
-// be stored, because the key is no longer at 104. It has the same write ID, by which the node recognizes 106 as this write's
-// record and reports success (ts/gateway/tables/conditional-write.ts).
+// be stored, because the key is no longer at 104. All attempts carry the same random *write ID*, which is stored in a header. By
+// that, the node recognizes 106 as this write's record and reports success (ts/gateway/tables/conditional-write.ts).
 
 import { type AckedDurability, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ReadPosition } from '@millrace/protocol/proto/generated/messages';
@@ -28,7 +30,11 @@ export interface KeyWrite extends Omit<EncodedRecord, 'size'> {
 }
 
 export interface Condition {
+  /** The offset that the key's latest record must have, or undefined if the key must have no value. */
   readonly ifOffset: number | undefined;
+  /**
+   * How far an earlier read of the key has searched its partition. Without `ifOffset`, the key must have no record from there on.
+   */
   readonly position?: ReadPosition | null;
 }
 
@@ -40,12 +46,16 @@ export interface WriteProgress {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Any other error than a `DeliveryUncertainError` promises that the record was not stored. That includes a signal's reason. */
+/**
+ * Throws the error of a failed write. If the record may have been stored, the error is wrapped in a `DeliveryUncertainError`,
+ * even if it is the reason of an abort signal. The application can thus rely on any other error to mean "not stored".
+ */
 export function rejectWrite({ mayBeStored }: WriteProgress, error: unknown): never {
   if (!mayBeStored || error instanceof DeliveryUncertainError) throw error;
   throw Object.assign(deliveryUncertain(toMillraceError(error)), { cause: error });
 }
 
+/** Whether the record may have been stored despite this error. Other errors of the node mean that it has rejected the attempt. */
 const leavesDoubt = ({ code }: MillraceError) => !isErrorName(code) || code === 'timed-out' || code === 'internal';
 
 export async function writeIf(
@@ -80,12 +90,14 @@ export async function writeIf(
   }
 }
 
-/** Sends a record with `ifOffset`. */
+/** Sends a producer's record that has `ifOffset`. `null` means that the key must have no value. */
 export async function sendIf(context: Context, write: KeyWrite, ifOffset: number | null, timeoutMs: number) {
   if (ifOffset !== null) return writeIf(context, write, { ifOffset }, timeoutMs);
   const deadlineMs = context.clock.monotonicMs() + timeoutMs;
   const remainingMs = () => Math.max(1, deadlineMs - context.clock.monotonicMs());
-  // "No value" can become true again, so the write is tied to one moment at which it was.
+  // "The key has no value" is not a safe condition, because it can become true again. Say a request is delayed, its retry is
+  // stored at 200, and another client deletes the key at 201. The delayed request would bring the key back. So the client first
+  // reads the key, and then requires that it has no record from that read's position on.
   for (;;) {
     const { batch, position } = await readKey(context, write, remainingMs());
     if (position !== null && batch.length > 0)

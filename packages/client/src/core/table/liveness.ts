@@ -1,8 +1,14 @@
-// Works out the status of a table or a stream.
+// Works out whether a table or a stream is *live* (current) or *stale*. A table (table.ts) is a client's copy of the latest value
+// of each key of a topic, and a stream (stream.ts) has a topic's newest records. Each owns a `Liveness`. The node first sends it
+// a *load* with the existing contents, and then the changes.
 //
 // The node says in each message whether the table is live, but that is not enough. A frozen node says nothing more, and a busy
-// client may read "live" long after it was sent. Say heartbeats come every second, and the last was sent at 12:00:00. The table
-// is stale from about 12:00:02, whatever the node said last. See "Live and stale" in docs/internals/tables.md.
+// client may read "live" long after it was sent. So the node also sends heartbeats, which the `TableLink` watches for the whole
+// connection. Say they come every second, and the last was sent at 12:00:00. The table is stale from about 12:00:02, whatever the
+// node said last. See "Live and stale" in docs/internals/tables.md.
+//
+// A *handover* is the orderly move to another node when the client's node shuts down. The table loads again there. It keeps its
+// status for up to 1 s meanwhile, so that a rolling restart does not make it flicker.
 
 import type { TableLink } from './link.js';
 import type { TableSubscription, Update } from './subscription.js';
@@ -14,9 +20,9 @@ import type { TableSubscription, Update } from './subscription.js';
  */
 export type TableStatus = 'loading' | 'live' | 'stale' | 'closed';
 
-/** A message may stay unread for this long. */
+/** The table is stale while a message that the node sent longer ago than this is still waiting to be applied. */
 const unreadMsMax = 2000;
-/** After a handover, the status stays for this long without a message from the new node. */
+/** During a handover, the table keeps its status for at most this long while it waits for the new node's load. */
 const handoverMs = 1000;
 
 /**
@@ -26,9 +32,9 @@ export class Liveness {
   /** The subscription that serves the table at present. Each reconnect makes a new one. */
   subscription: TableSubscription | undefined;
   readonly #link: TableLink;
-  /** Set unless the node has said that the contents are live: the monotonic time at which they were last current. */
+  /** When the contents were last current, on the monotonic clock. Undefined while the node says that they are live. */
   #behindSinceMs: number | undefined;
-  /** Set during a handover. */
+  /** Cancels the timer that limits a handover. Set only during one. */
   #cancelHandover: (() => void) | undefined;
 
   constructor(link: TableLink) {
@@ -41,16 +47,20 @@ export class Liveness {
     return Math.round(Math.max(nowMs - sinceMs, this.#link.lagMs));
   }
 
-  /** The status of loaded contents that had the status `previous`. */
+  /** Returns the present status of a table that has loaded, given the status that it had so far. */
   statusAfter(previous: TableStatus): TableStatus {
     const nowMs = this.#link.context.clock.monotonicMs();
     const isRead = nowMs - (this.subscription?.unreadSinceMs ?? nowMs) <= unreadMsMax;
-    // A node that was frozen sends "stale" and then a heartbeat, which is handled first, because rows are applied asynchronously.
+    // A stale table stays stale while an unread message says so. A node that was frozen sends "stale" and then a heartbeat, but
+    // the heartbeat is handled first, because rows are applied asynchronously. The table would look live in between.
     if (this.#cancelHandover !== undefined || (previous === 'stale' && this.subscription?.hasUnreadStale)) return previous;
     return this.#behindSinceMs === undefined && !this.#link.isLate && isRead ? 'live' : 'stale';
   }
 
-  /** Returns false for a part of the load that follows a handover, which says nothing about the contents so far. */
+  /**
+   * Takes note of what a message says about liveness. Returns false, and ignores the message, if it is an unfinished part of the
+   * load during a handover. Such a part says nothing about the old contents, which the application still sees.
+   */
   onUpdate({ message, sentMs }: Update): boolean {
     if (message.isPartial && this.#cancelHandover !== undefined) return false;
     this.endHandover();

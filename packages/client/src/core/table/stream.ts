@@ -1,10 +1,17 @@
-// Reads the newest records of a topic and all later ones, for `useStream`.
+// Reads the newest records of a topic and all later ones, for the React hook `useStream` (react/stream.ts), which is the
+// listener.
 //
-// The node serves a stream like a table: it sends a load from its memory, then the new records, and whether they are current. After
-// a reconnect, or if the client is too slow, it sends another load, which replaces everything.
+// The node serves a stream with the same protocol as a table (subscription.ts). It first sends a *load*: the newest matching
+// records that it has in memory. Then it sends each new record, and says whether the stream is *live*, which means up to date.
+// After a reconnect, or if the client is too slow, it sends another load, which replaces everything that the listener has.
 //
-// Say the stream wants 50 records, and the load has 20, which start at offset 900. The client then reads the other 30 from the log
-// below 900, while new records go on arriving. The stream is not live before it has them.
+// The node's memory may not reach back far enough. Say the stream wants 50 records, and the load has 20, which start at offset
+// 900. The client then *completes* the load: it reads the other 30 from the log below 900, while new records go on arriving. The
+// stream is not live before it has them.
+//
+// A later load may also reach back too far. Say the stream was opened with `from: 'end'` at offset 1000, and reconnects at 1010.
+// The new load has the newest 50 records, from 960 on. The stream remembers that it started at 1000, and drops the 40 before
+// that.
 
 import { sleep } from '@millrace/common/async';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
@@ -23,16 +30,21 @@ import type { TableLink } from './link.js';
 import { Liveness, type TableStatus } from './liveness.js';
 import { type RowRecord, TableSubscription, type Update } from './subscription.js';
 
-/** The stream only prepares the deserializers. Its listener gets bytes. */
+/**
+ * The listener gets records as bytes, and deserializes them itself. The stream only runs the deserializers' asynchronous
+ * `prepare` step beforehand. With `sampleMs`, a load has one record for each key in each interval of that length.
+ */
 export interface StreamSettings extends Pick<Selection, 'topic' | 'from' | 'filter'>, ConsumerSettings {
+  /** If set, a load has only the records of this many last milliseconds. */
   readonly windowMs: number | undefined;
   /** How many of the newest records the listener keeps at present. */
   limit(): number;
+  /** The cluster's time. */
   nowMs(): number;
 }
 
 export interface StreamListener {
-  /** The records from now on replace all earlier ones. They come in any order until `onLoaded`. */
+  /** A load begins, and its records replace all earlier ones. They come in any order until `onLoaded`. */
   onReset(): void;
   onRecord(record: ConsumerRecord | RowRecord): void;
   onLoaded(): void;
@@ -43,6 +55,7 @@ export interface StreamListener {
 }
 
 const countMax = 2 ** 32 - 1;
+/** How often `#consume` asks the node how far it has read. */
 const progressMs = 200;
 
 export class Stream {
@@ -55,13 +68,16 @@ export class Stream {
   readonly #closing = new AbortController();
   #status: TableStatus = 'loading';
   #topicId: TopicId | undefined;
-  /** For each partition, where `from` is. A later load leaves out the records before it. Undefined until that is known. */
+  /**
+   * For each partition, the offset at which the stream starts. Records before it are dropped from later loads. Empty if there is
+   * no such limit, and undefined until `from` has been resolved, which for `end` and `last` takes the first load.
+   */
   #starts: readonly number[] | undefined;
   /** The cluster's time at the end of the first load. */
   #loadedMs = Number.POSITIVE_INFINITY;
-  /** For each partition, an offset below which no further record will arrive. */
+  /** For each partition, the offset after the last record that the node has sent, or else the start of the load. */
   #ends: number[] = [];
-  /** Set while the last load waits for records from the log. */
+  /** Aborts the read from the log that completes the last load. Set only during that read. */
   #completing: AbortController | undefined;
   #failuresCount = 0;
 
@@ -81,14 +97,17 @@ export class Stream {
     this.#liveness.subscription?.stop();
   }
 
-  /** The position before these records, which must be the last that the stream has delivered in their partitions. */
+  /**
+   * Returns the position from which `readOlder` reads what precedes `records`. In each partition, they must be the newest records
+   * that the stream has delivered.
+   */
   positionBefore(records: readonly Pick<ConsumerRecord, 'partition' | 'offset'>[]): HistoryPosition {
     const offsets = Array.from(this.#ends, (end) => end ?? 0);
     for (const { partition, offset } of records) offsets[partition] = Math.min(offset, offsets[partition] ?? 0);
     return { topicId: this.#topicId as TopicId, offsets };
   }
 
-  /** Reads an older page. Later loads include its records. */
+  /** Reads a page of older records. It moves the stream's start back, so that later loads do not drop them. */
   async readOlder(position: HistoryPosition, limit: number) {
     const page = await this.#readPage(position, limit, this.#closing.signal);
     this.#starts = this.#starts?.map((start, partition) => Math.min(start, page.before?.offsets[partition] ?? 0));
@@ -178,12 +197,15 @@ export class Stream {
   }
 
   #deliver(record: ConsumerRecord | RowRecord): void {
-    // A log that has lost its end uses those offsets again, for records that are newer than the stream.
+    // Drops a record from before the stream's start, unless it was written after the first load. A log that was truncated, as
+    // after an unclean election, reuses those offsets for new records.
     if (record.offset < (this.#starts?.[record.partition] ?? 0) && record.timestamp <= this.#loadedMs) this.mayHaveOlder = true;
     else this.#listener.onRecord(record);
   }
 
-  /** Reads the records that a load lacks, if any. */
+  /**
+   * Reads the records that a load lacks from the log, if there are any, and then calls `onLoaded`. The load has `count` records.
+   */
   #complete({ starts, hasOlder }: StreamLoad, count: number): void {
     const lowest = [...starts];
     const completing = new AbortController();
@@ -214,7 +236,8 @@ export class Stream {
 
   async #readMissing(ends: readonly number[], count: number, onRecord: (record: ConsumerRecord) => void, signal: AbortSignal) {
     const { windowMs, sampleMs, isolation } = this.#settings;
-    // A page of history has neither samples nor uncommitted records, and does not end at a time.
+    // One backward read (a page of history) is enough in most cases. But it cannot sample, return uncommitted records or stop at
+    // a timestamp, so those options need a temporary consumer that reads forward.
     if ((windowMs ?? sampleMs) !== undefined || isolation === 'read_uncommitted') return this.#consume(ends, onRecord, signal);
     const { records, before } = await this.#readPage({ topicId: this.#topicId as TopicId, offsets: ends }, count, signal);
     if (!signal.aborted) this.mayHaveOlder = before !== undefined;
@@ -230,7 +253,7 @@ export class Stream {
     return { from: 'beginning', positions: new Map(this.#starts.map((offset, partition) => [partition, { offset }])) };
   }
 
-  /** Consumes until every partition has reached its offset in `ends`. */
+  /** Runs a temporary consumer until every partition has reached its offset in `ends`. */
   async #consume(ends: readonly number[], onRecord: (record: ConsumerRecord) => void, signal: AbortSignal): Promise<void> {
     const { context } = this.#link;
     const closeAtEnd = () => {
@@ -240,7 +263,8 @@ export class Stream {
     const selection = { ...this.#settings, ...this.#consumerStart() };
     const source = new BatchSource(context, selection, { onPushEnd: closeAtEnd }, [selection]);
     const reader = source.readers[0] as TopicReader;
-    // A subscription with a filter reports that nothing has matched only when it is asked.
+    // With a filter, the last records before `ends` may not match, so nothing arrives to show that the consumer has passed them.
+    // The node reports its position only when asked.
     const poll = () => {
       cancelPoll = context.clock.after(progressMs, poll);
       reader.requestProgress();

@@ -1,3 +1,17 @@
+// Runs the wire protocol of one table or stream on one connection (proto/millrace/v1/table.proto). A *table* (table.ts) is a
+// client's copy of the latest value of each key of a topic, and a *stream* (stream.ts) has a topic's newest records. Both create
+// a new subscription after each reconnect or failure.
+//
+// `run` sends the OpenTable request. The node then pushes Rows messages, first with the existing records and then with the
+// changes. They arrive through the `TableLink`, which routes the messages of all tables of the client. Decompressing a message
+// and preparing its deserializers are asynchronous, so messages wait in a queue and reach the listener in order.
+//
+// Two terms of the protocol:
+//
+// - *Credit* is the number of bytes that the node may still send. The client grants more as it reads (credit.ts).
+// - A *sync* asks the node for a message with `isSynced`, which says that the table now has every write that was acknowledged
+//   before the request. `table.ready()` waits for one.
+
 import type { OpenTableRequest, OpenTableResponse, Rows } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { withAuthor } from '../consumer/batch.js';
@@ -32,14 +46,13 @@ type Request = Draft<OpenTableRequest> & { readonly topic: string };
 
 const ignore = () => undefined;
 
-/** The subscription of a table or a stream on one connection. It hands over the node's messages in order, and grants credit for them. */
 export class TableSubscription {
   readonly #link: TableLink;
   readonly #deserializers: Deserializers;
   readonly #listener: SubscriptionListener;
   readonly #stopping = new AbortController();
   readonly #credit = new TableCredit();
-  /** The first is being read. The credit bounds them. */
+  /** The messages that the listener has not got yet, oldest first. The first is being decoded. Credit limits their total size. */
   readonly #unread: { readonly message: Rows; readonly sentMs: number }[] = [];
   #id = 0;
   #wake: () => void = ignore;
@@ -64,12 +77,16 @@ export class TableSubscription {
     return this.#stopping.signal.aborted;
   }
 
-  /** Resolves after `stop()`, and otherwise rejects. The node has ended the table by then. */
+  /**
+   * Opens the table on the node, and delivers its messages until it ends. Resolves if `stop()` without an error has ended it, and
+   * otherwise rejects. In both cases the node no longer has the table.
+   */
   async run(request: Request): Promise<void> {
     const { signal } = this.#stopping;
     const { connection, subscriptions, recentTopics } = this.#link.context;
     await this.#link.opened(signal);
     if (signal.aborted) return;
+    // Tables share their IDs with consumers' subscriptions. This only reserves an ID, because the link delivers the messages.
     const { id } = subscriptions.add(request.topic, { handlePush: ignore, handleEvent: ignore, sync: ignore }, true);
     let session: number | undefined;
     const open = async () => {
@@ -84,6 +101,7 @@ export class TableSubscription {
     this.#id = id;
     this.#link.tables.set(id, this.#linked());
     try {
+      // `inTurn` limits the requests in flight, because thousands of subscriptions may open together after a reconnect.
       await recentTopics.request(request.topic, () => subscriptions.inTurn(open));
       for (;;) await this.#readNext(request.topic);
     } catch (error) {
@@ -91,7 +109,8 @@ export class TableSubscription {
     } finally {
       this.#link.tables.delete(id);
       const unsubscribe = () => connection.request({ unsubscribe: { subscriptionId: id } }, 'unsubscribe').then(ignore);
-      // A table that the node might keep would count against the connection's limit, and never be read.
+      // The node may still have the table, unless the connection has changed or the node has ended the table with an error. It
+      // would count against the connection's limit and never be read. So the client unsubscribes, and reconnects if that fails.
       if (session === connection.session && connection.welcome !== undefined && !this.#unread[0]?.message.error) {
         if (signal.reason !== this) this.#listener.onLost(false);
         await subscriptions
@@ -102,12 +121,13 @@ export class TableSubscription {
     }
   }
 
+  /** Makes `run` end, and reject with `error` if one is given. The default, `this`, is only a marker for "no error". */
   stop(error: unknown = this): void {
     this.#stopping.abort(error);
     this.#wake();
   }
 
-  /** Asks for another message with `isSynced`. The previous one must have arrived. */
+  /** Requests a sync. The `isSynced` message of the previous sync must have arrived. */
   sync(): void {
     const { connection, subscriptions } = this.#link.context;
     const send = () => connection.request({ syncTable: { subscriptionId: this.#id } }, 'syncTable').then(ignore);

@@ -1,7 +1,17 @@
+// Declares the admin API of scheduled jobs. A *job* is a record that the cluster stores now and appends to its topic later,
+// either once or at an interval (docs/internals/scheduler.md). The SDK's `schedule` and `cancel` send `changeSchedule`.
+//
+// This file has no logic. The broker validates and authorizes requests by these declarations, and `npm run generate` makes the
+// clients' types from them. schema.ts explains the fields of an operation, and the handlers are in
+// ts/gateway/http/admin/schedule.ts.
+//
+// A repeating job writes with the permissions and quota of its *author*, the client that scheduled it last. It is *paused* while
+// the author may not write. A restore from a backup passes `author`, so that a job keeps its original one.
+
 import { actions } from '../../security/actions.js';
 import * as is from './schema.js';
 
-/** The scheduler's keys have 44 bits for a time. */
+/** The latest due time, in the year 2286. It must fit in the 44 bits that the scheduler's record keys have for a time. */
 const timeMax = 9_999_999_999_999;
 const delayMax = 3_000_000_000_000;
 const jobId = is.string('Unique within the topic', { minLength: 1, maxLength: 256 });
@@ -20,6 +30,7 @@ const job = is.object({
 export const scheduleOperations: is.AdminOperations = {
   changeSchedule: {
     ...ofTopic,
+    // `requestId` and `sequence` let the broker refuse a delayed copy, so the request needs no deadline.
     mayArriveLate: true,
     route: 'POST /api/v1/topics/{topic}/schedule',
     summary: 'Schedule records to be appended to a topic later, or cancel them',
@@ -27,7 +38,7 @@ export const scheduleOperations: is.AdminOperations = {
     isForApplications: true,
     isRepeatable: true,
     quota: 'producer_byte_rate',
-    // A client must be able to cancel the job that uses up its quota.
+    // A request that only cancels is exempt from the quota, so that a client can cancel the job that uses up its quota.
     isFree: ({ jobs = [] }) => Array.isArray(jobs) && jobs.length === 0,
     body: is.object({
       jobs: is.optional(is.array(job, 'A request may name 1,000 IDs, each of them once')),
