@@ -1,3 +1,14 @@
+// The client's WebSocket to the cluster. Producers, consumers and tables send their requests through it, and register a
+// `Listener` for the messages that the node sends unasked. Any node serves every partition, so one connection is enough.
+//
+// A `Connection` outlives its WebSockets. The dialer (dialer.ts) opens one and logs in, and the result is a *link*. Each link
+// starts a new *session*, in which subscriptions must be made again. The watch (node-watch.ts) pings the node, and reports when
+// it is silent or cut off from its cluster. The dialer then searches for a better node while the link stays in use.
+//
+// A node that shuts down sends a *goodbye*. New requests then wait, while those in flight finish and the listeners complete their
+// work, such as a last commit. Then the dialer opens a link to another node. If that replaces the old link with no request still
+// in flight, the change is a *handover*, and no request fails.
+
 import type {
   ClientMessage,
   Limits,
@@ -79,7 +90,7 @@ interface Goodbye {
  * knows whether a retry is safe.
  */
 export class Connection {
-  /** Whether the node has last said that no majority has confirmed its time, on which `clusterTimeMs` rests. */
+  /** True if the node has reported that a majority of nodes has not confirmed its clock. `clusterTimeMs` may then be wrong. */
   isTimeUnconfirmed = false;
   readonly #settings: ConnectionSettings;
   readonly #runtime: ConnectionRuntime;
@@ -88,7 +99,7 @@ export class Connection {
   readonly #waiters = new Set<(error?: Error) => void>();
   readonly #dialer: Dialer;
   #link: Link | undefined;
-  /** Set while the connection is open, which ends with a goodbye. */
+  /** Set while the connection is open. After a goodbye it is no longer open, although it still has its link. */
   #watch: NodeWatch | undefined;
   #goodbye: Goodbye | undefined;
   #limits: Limits | undefined;
@@ -266,7 +277,9 @@ export class Connection {
     else this.#dialer.hurry();
   }
 
-  /** Fetches a new token and uses it. If its scope is another, this resolves once the connection has been dropped. */
+  /**
+   * Fetches a new token and uses it. If it has other permissions than the old one, this resolves once the link has been dropped.
+   */
   async refreshToken(): Promise<void> {
     const link = this.#link;
     await this.#tokenRefresh?.now().catch((error: MillraceError) => {
@@ -443,7 +456,8 @@ export class Connection {
     else if (decoded.value.requestId === 0) this.#handleNotification(link, decoded.value);
     else if (this.#tokenRefresh === undefined || !link.welcome.identity?.isVisitor || !isDenial(decoded.value))
       this.#handleResponse(decoded.value);
-    // A newer token may allow the request. The connection then ends, and the caller repeats the request as after any such loss.
+    // A request of a visitor (a client with a limited token) was denied, and a newer token may allow it. If the new token's
+    // permissions differ, the link is dropped, and the caller repeats the request as after any lost connection.
     else
       void this.refreshToken()
         .catch(() => undefined)
@@ -496,8 +510,8 @@ export class Connection {
   }
 
   /**
-   * Once nothing is in flight, looks for another node without a delay, because the node spreads its goodbyes. If none takes the
-   * client, drops the link, so that the node need not wait for it.
+   * Once nothing is in flight, looks for another node. That needs no random delay, because the node already spreads its goodbyes
+   * over time. If no other node accepts the client, this drops the link, so that the shutdown need not wait for it.
    */
   #continueGoodbye(): void {
     const goodbye = this.#goodbye;

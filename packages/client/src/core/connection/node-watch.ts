@@ -15,8 +15,8 @@
 //   controller, clients stay where they are.
 //
 // Say a node freezes after a message at 0 s. The client pings at 1.2 s, and starts a check at 2 s. From 3 s on, it may move to
-// another node. If it has found none by 3.2 s, the watch reports a *stall*, which tells consumers that they may be missing
-// records. If there is still no message `pingTimeoutMs` after the ping, the connection is closed.
+// another node. If it has found none by 3.2 s, the watch reports a *stall*: a period for which messages may be missing. If there
+// is still no message `pingTimeoutMs` after the ping, the connection is closed.
 
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Welcome } from '@millrace/protocol/proto/generated/messages';

@@ -1,3 +1,12 @@
+// The layer between a consumer's subscriptions and its iterators. `Consumer` (consumer.ts) and streams call `next` for each
+// batch.
+//
+// The node sends *pushes*: messages with record batches of one partition. A `TopicReader` for each topic queues them, with events
+// and errors, in one shared *inbox*. `next` takes the inbox's items in order, and has a `PushReader` decode each push batch by
+// batch. A reader's *window* is its share of `maxBufferedBytes`.
+//
+// A seek increments its partition's *generation*. Items that were queued under an older generation are dropped.
+
 import { sleep } from '@millrace/common/async';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { Context } from '../context.js';

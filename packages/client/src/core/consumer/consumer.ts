@@ -1,3 +1,11 @@
+// The consumer that `client.consumer` returns when no group is given. It has the iterators, deserializes records, and tracks the
+// position of each partition. Its batches come from a `BatchSource` (batch-source.ts), which has a `TopicReader` with the
+// subscription for each topic. Group consumers and request servers also read through this class, and add and remove its
+// partitions as the group assigns them.
+//
+// A seek increments its partition's *generation*. A batch remembers the generation under which it was received, so the rest of a
+// batch is dropped if the application seeks while it iterates.
+
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { checkArgument, checkOptions, checkPartition, checkTopicName, partitionNumbers } from '../arguments.js';
 import type { Context } from '../context.js';
@@ -211,7 +219,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * later consumer.
    */
   resumeToken(): string {
-    // A count that partitions share is left out, because the token would apply it to each of them.
+    // A start at `{ last: 100 }` for the whole topic is left out, because the token would ask for 100 in each partition.
     const isShared = ({ topic, from }: PartitionReader) => isLast(from) && from === this.#findReader(topic)?.selection.from;
     return encodeToken(this.#mapPartitions((each) => each.delivered ?? (isShared(each) ? undefined : each.from)));
   }

@@ -1,3 +1,13 @@
+// The part of a consumer that talks to the node about one topic. `BatchSource` (batch-source.ts) has one reader for each topic.
+//
+// Consumers do not poll. They subscribe, and the node sends *pushes*: messages with record batches of one partition. The reader
+// queues them, with events and errors, in the consumer's *inbox*. So each partition has two positions: `received` is after the
+// last queued push, and `delivered` is after the last record that the application got. The node sends only while it has *credit*,
+// a number of bytes that the reader grants again as the application reads.
+//
+// With the option `sampleMs`, a partition's *history* (the records that existed when it was subscribed) is thinned out to one
+// record per key and interval. The partition's *sampler* does the client's share of that, and later records all arrive.
+
 import { backoffMs, sleep } from '@millrace/common/async';
 import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { withRead } from '@millrace/protocol/offset';
@@ -75,7 +85,7 @@ export class TopicReader {
   readonly #pauses = new PausedPartitions();
   /** Whether a subscribe response has resolved the initial position of each partition. */
   #hasPositions = false;
-  /** Set once a start at `{ last }` has been resolved for all partitions. */
+  /** Whether the topic has records before a start at `{ last }`. Undefined until that start is resolved for all partitions. */
   hasOlder: boolean | undefined;
   #attempts = 0;
   #failingSince: number | undefined;
@@ -130,7 +140,10 @@ export class TopicReader {
     this.#failingSince = undefined;
   }
 
-  /** Starts subscribing. If the consumer's earlier subscription to the topic has ended, this one can take its untagged pushes. */
+  /**
+   * Starts subscribing. Call it after the consumer's earlier subscription to the topic has ended. Only one subscription per topic
+   * and connection can have *untagged* pushes, which carry no subscription ID.
+   */
   start(): void {
     if (this.#state === 'new') this.#state = 'idle';
     this.sync();
@@ -315,9 +328,10 @@ export class TopicReader {
   }
 
   /**
-   * Finds the last records of the partitions that share this start. They are queued like pushes, and the subscription continues
-   * after them, because it would push the whole stored batch around each partition's first record. If they exceed the buffer, or
-   * are not exactly what a subscription would push, it starts at them instead.
+   * Resolves a start at `{ last: N }` by reading the last N records backwards (history.ts). They are queued like pushes, and the
+   * subscription continues after them. Subscribing at them would transfer more: the whole stored batch around each partition's
+   * first record. That is done only if they exceed the buffer, or with `read_uncommitted` or `sampleMs`, which the backward read
+   * does not support.
    */
   async #resolveLast(from: { readonly last: number }): Promise<void> {
     const { topic, isolation, sampleMs } = this.selection;

@@ -1,3 +1,10 @@
+// Makes subscriptions on several nodes look like one. A client with direct connections reads each partition from its leader,
+// while its consumers know only one connection. The router (subscription-router.ts) uses this file to translate between the two.
+//
+// Say a consumer subscribes to partitions 0 to 2, node A leads 0 and 2, and node B leads 1. The subscription then has two
+// *parts*, one on each connection. The consumer gets one combined response, and then the *pushes* (messages with records) of
+// both. Its *credit*, the number of bytes that the nodes may still send, is divided among the parts (credit-pool.ts).
+
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscribeRequest, SubscribeResponse, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';

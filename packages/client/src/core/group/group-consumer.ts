@@ -1,3 +1,14 @@
+// The consumer that `client.consumer` returns when a group is given. This file has the public methods, and connects these parts:
+//
+// - `Membership` joins the group, and joins again after a failure. Its `current` has the partitions that the member owns.
+// - `OwnedPartition` knows how far one of those has been read, processed and committed.
+// - `Consumer` reads the records of the owned partitions.
+// - `Deliveries` hands them to the application's loop or handlers, and notes when each has finished.
+// - `StuckHandlers` notices when the application makes no progress for `maxPollIntervalMs`, and suspends the membership.
+//
+// The member's *lease* is the time for which it can be sure that the coordinator has not expired it (member.ts). It is checked
+// before records are delivered, so that a process that was paused does not work on partitions that it has lost.
+
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
 import { checkOptions, checkPartition, checkRange } from '../arguments.js';

@@ -1,3 +1,15 @@
+// The protocol side of a consumer group member: joining, heartbeats and leaving. `Ownership` (ownership.ts) creates one member
+// for each join, and applies the assignments that it receives. The client talks only to the node that it is connected to. That
+// node relays to the group's coordinator, and reminds the client when a heartbeat is due.
+//
+// A member must stop working before the coordinator can give its partitions to another, so it keeps a *lease*. Say it sends a
+// heartbeat at 12:00:00, and the response at 12:00:02 grants 10 s. The lease ends at 12:00:10, and unless it is renewed, the
+// member ends itself then. A request server sets `outlivesLease`, because its handlers may run on after it has lost its
+// partitions.
+//
+// A *handover* is the release of partitions in a rebalance. A *move* carries the membership to another node without a rebalance,
+// after the present node has announced its shutdown with a *goodbye*.
+
 import type { ClientMessage, GroupAssignment, MovedMember, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { timerMsMax } from '../arguments.js';
@@ -50,7 +62,10 @@ export class Member {
   #cancelTimer: () => void = () => undefined;
   #joining: Promise<unknown> = Promise.resolve();
   #moving: Promise<void> | undefined;
-  /** True while no node knows the member, so that losing a connection cannot make one send its leave. */
+  /**
+   * True during a move, from leaving the old node until the join at the next. A lost connection then does not end the membership,
+   * because no node would report the member as gone.
+   */
   #isBetweenNodes = false;
 
   constructor(context: Context, settings: GroupSettings, listener: MemberListener) {
@@ -120,7 +135,10 @@ export class Member {
     );
   }
 
-  /** Ends the membership if its time is up. Call it before starting any work: after a pause of the process, timers fire late. */
+  /**
+   * Ends the membership if its lease or a handover's deadline has passed. Call it before starting any work, because timers fire
+   * late after a pause of the process.
+   */
   checkLease(): void {
     if (this.#now() < this.#expiresAt) return;
     const cause = this.#expiresAt === this.#leaseEnd ? 'no heartbeat was confirmed' : 'its partitions were not handed over';

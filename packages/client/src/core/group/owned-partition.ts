@@ -1,3 +1,11 @@
+// Tracks which offset a group member may commit for one partition. `Ownership` (ownership.ts) creates an `OwnedPartition` when
+// the partition is assigned, and the consumer registers each record or batch that it delivers as a piece of *work*.
+//
+// Handlers can finish out of order. Say offsets 10, 11 and 12 were delivered, and 10 and 12 have finished. `position` is 13, but
+// `finished` is 11, so an automatic commit stores 11, and a crash cannot skip that record.
+//
+// A *handover* is the release of the partition in a rebalance. It waits for the work that is still pending.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { StoredRecords } from '../consumer/batch.js';
@@ -90,7 +98,10 @@ export class OwnedPartition {
     return this.#deliveriesCount !== this.#committedDeliveriesCount;
   }
 
-  /** An invalid record has no output, so a transaction commits past it, but need not abort if the partition is lost first. */
+  /**
+   * Whether a record that could not be deserialized was skipped since the last commit. A transaction should commit past it. But
+   * the record has produced no output, so the transaction need not abort if the partition is lost first.
+   */
   get hasUncommittedSkip(): boolean {
     return this.#lastSkippedOffset >= (this.checkpoint?.offset ?? 0);
   }

@@ -1,3 +1,10 @@
+// Carries out rebalances for one member of a consumer group: it starts the partitions that an assignment adds, and releases those
+// that it revokes. Releasing is called a *handover*. `Membership` (membership.ts) creates an `Ownership` for each join. The
+// *host* is the group consumer or request server that reads the records, and `Member` (member.ts) speaks the group protocol.
+//
+// A node that shuts down sends a *goodbye*. A consumer then commits and *moves* its membership to another node, which needs no
+// rebalance. The member's *lease* is the time for which it can be sure that the coordinator has not expired it.
+
 import { sleep } from '@millrace/common/async';
 import { partitionKey, topicIdOf } from '@millrace/protocol/ids';
 import type { GroupAssignment } from '@millrace/protocol/proto/generated/messages';
@@ -81,15 +88,17 @@ export class Ownership {
   }
 
   /**
-   * Ends the membership, and returns true, if a batch is from a later topic of the same name. Its partition may be another
-   * member's.
+   * Ends the membership, and returns true, if a batch comes from a topic that was deleted and created again. The assignment was
+   * for the old topic, so the new topic's partition may belong to another member.
    */
   endIfRecreated({ topic, topicId }: OwnedPartition, read: Position): boolean {
     if (read.topicId !== topicId) this.member.end(errorForName('stale-topic-id', `topic '${topic}' was recreated`));
     return read.topicId !== topicId;
   }
 
-  /** The commit comes first, because the cluster may stay unreachable for longer than the lease. */
+  /**
+   * Moves the membership to another node. It commits first, because the cluster may stay unreachable for longer than the lease.
+   */
   async #move(): Promise<void> {
     const { autoCommit, isAtMostOnce } = this.#host.settings;
     const committed = autoCommit && !isAtMostOnce ? this.#commitProgress() : undefined;
@@ -147,7 +156,8 @@ export class Ownership {
     try {
       await this.#announceEnd(partitions, settings.onPartitionsRevoked);
       await this.committer.busy;
-      // At most once, this commit returns the records that were committed in advance but not delivered.
+      // With at-most-once delivery, a batch is committed before it is delivered. This commit moves the offset back to the first
+      // record that was not delivered, so that the next owner gets it.
       if (settings.autoCommit)
         await this.#autoCommit(partitions.filter((owned) => (settings.isAtMostOnce ? owned.checkpoint : owned.hasProgress)));
     } catch (error) {

@@ -1,3 +1,10 @@
+// The producer's network side, like the Sender of Kafka's Java client. Each producer (producer.ts) has one dispatcher.
+//
+// Every partition has a `PartitionQueue`, whose *sender* (partition-sender.ts) owns the sequence numbers and decides which batch
+// may go next. The dispatcher visits the partitions round-robin, packs their batches into produce requests, and gives each result
+// back to its sender. A batch is *settled* once it is acknowledged or has failed for good. An *identity* is a producer ID with
+// its epoch.
+
 import { backoffMs, inMicrotask } from '@millrace/common/async';
 import { acks, durabilities } from '@millrace/protocol/proto/enums';
 import type { ProduceResponse, ProduceResult } from '@millrace/protocol/proto/generated/messages';
@@ -183,7 +190,8 @@ export class ProduceDispatcher {
   }
 
   /**
-   * Files a partition under its connection. To change connections, it sends nothing until its in-flight batches have responses.
+   * Assigns a partition to the connection that it should use. If that is another than before, the partition sends nothing until
+   * its in-flight batches have responses, so that they stay in order.
    */
   #updateMembership(queue: PartitionQueue): void {
     const { isEmpty, waitingCount, inFlightCount } = queue.sender;

@@ -1,3 +1,13 @@
+// The worker that `client.queue` returns: a member of a share group (KIP-932), which processes a topic's records as *jobs*.
+//
+// The worker *acquires* records from the node, which locks each for a limited time and counts the delivery. They wait in a buffer
+// until the application asks for one. The application then *settles* the record: it acknowledges it, releases it for another
+// delivery, or rejects it. A record whose lock expires is delivered again, until it reaches the group's delivery limit.
+//
+// `HeldRecords` (held-records.ts) watches the locks, and calls a record's `onAging` before its lock expires. If the record is
+// still in the buffer, it is *given back*: released as unprocessed, so that another worker can have it. If a handler of `run` is
+// working on it, the lock is renewed.
+
 import { sleep } from '@millrace/common/async';
 import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import type { AcquiredPartition } from '@millrace/protocol/proto/generated/messages';
@@ -75,7 +85,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #stopListening: () => void;
   readonly #topicCheck: TopicCheck;
   #buffered: Buffered[] = [];
-  /** The calls that wait for a record, oldest first. They get undefined when the queue closes. */
+  /** The application's calls that wait for a record, oldest first. They get undefined when the queue closes. */
   readonly #takers: ((delivery: Delivery<Key, Value> | undefined | Promise<never>) => void)[] = [];
   readonly #handlers = new Set<Promise<unknown>>();
   #acquiring: Promise<void> | undefined;
@@ -307,9 +317,9 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /**
-   * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. A lasting error is thrown
-   * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery
-   * limit.
+   * Decodes one partition's acquired records into the buffer. Records that cannot be read stay locked, because releasing them
+   * would use up their delivery limit in an instant. An error that is not retriable is thrown unless there is an `onError`. A
+   * codec that cannot be loaded is always thrown, because every record would reach its delivery limit.
    */
   async #buffer(acquired: AcquiredPartition, unread: Held, hasDeadLetterTopic: boolean): Promise<void> {
     const { lock, lockedUntil } = unread;
@@ -341,7 +351,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     }
   }
 
-  /** Nothing more is acquired until this succeeds, so an outage of any length costs a record at most one delivery per member. */
+  /**
+   * Runs the deserializers' asynchronous preparation, such as fetching schemas from a registry. Nothing more is acquired until it
+   * succeeds, so an outage of any length costs a record at most one delivery per member.
+   */
   async #prepare(records: StoredRecords): Promise<void> {
     while (this.#closing === undefined) {
       try {
@@ -407,7 +420,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
         const problem = `the record was not processed within maxPollIntervalMs (${this.#maxPollIntervalMs} ms), so its lock is not renewed`;
         return reported(Promise.reject(overdueError(rawOf(source), problem)));
       }
-      // The record's lock no longer ends with those of its neighbors.
+      // Records that were acquired together share one lock object. This one gets a copy, because it now expires separately.
       source.lock = { ...source.lock };
       return reported(
         send('renew').then(() => {

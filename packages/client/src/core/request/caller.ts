@@ -1,3 +1,10 @@
+// Implements `client.request`, the calling side of request and reply over topics. A *server* (server.ts) is an application that
+// reads the requests of a topic and writes the replies to another.
+//
+// A call has four stages. It checks that the topic has a server, subscribes to the reply topic, sends the request, and waits for
+// the reply. The subscription comes first because it starts at the end of the topic, and would otherwise miss a fast reply. The
+// node filters it by a header, so a client receives only its own replies.
+
 import { aBoolean, aFunction, aName, aNumber, aSignal, checkOptions, checkRange, type Shape, timerMsMax } from '../arguments.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
@@ -54,7 +61,7 @@ interface Call {
 interface ReplySubscription {
   /** Resolves once the subscription has its start offsets. */
   readonly subscribed: Promise<void>;
-  /** One for each subscription, because Node warns about a signal with more than ten listeners. */
+  /** Ends the subscription. Each has its own controller, because Node warns about a signal with more than ten listeners. */
   readonly closing: AbortController;
 }
 

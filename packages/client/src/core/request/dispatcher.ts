@@ -1,3 +1,15 @@
+// Decides when each request of a *server* starts. A server (server.ts) is an application that reads requests from a topic as a
+// member of a consumer group, and runs at most `concurrency` handlers at once. It owns one dispatcher.
+//
+// Unlike a normal consumer, a server gives up a partition at once in a rebalance, while the partition's running requests finish
+// here. To make that safe, each commit also lists the offsets that are still running (progress.ts). Say this server runs offset
+// 7, and has read up to 10. The next owner starts at 10. It fetches and runs 7 only if this server stops committing, after which
+// the coordinator reports 7 as *abandoned*.
+//
+// Requests come from two kinds of callers. A *visitor* is a client with a limited token, typically a web page, and all others are
+// *trusted*. A trusted request waits until a handler is free, and nothing behind it is read meanwhile. Visitors' requests are
+// read ahead into a fair queue (visitor-queue.ts), so that one visitor's flood does not block the requests behind it in the log.
+
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
@@ -45,13 +57,6 @@ const runningSizeMax = 128 << 20;
 /** No further request is read while this many refusals are being sent. */
 const refusalsMax = 1000;
 
-/**
- * Reads a server's share of the requests and starts them. A running request does not hold its partition: that moves at once, and
- * the request finishes here. The next owner runs it only if this server falls silent.
- *
- * A trusted client's request waits in the log until there is room for it. Visitors' requests are read at once, so that they can take
- * turns, and a trusted one that is behind them is reached.
- */
 export class Dispatcher {
   readonly #context: Context;
   readonly #concurrency: number;
@@ -61,7 +66,7 @@ export class Dispatcher {
   readonly #progress: Progress;
   readonly #yielder: Yielder;
   readonly #reading: Promise<void>;
-  /** Each with its partition, and `#handledCount` at its start. */
+  /** The running requests, each with its partition and the value of `#handledCount` when it started. */
   readonly #running = new Map<RunningRequest, readonly [PartitionProgress, number]>();
   /** How many handlers have ended in time. */
   #handledCount = 0;
@@ -72,7 +77,7 @@ export class Dispatcher {
   readonly #waiting = new Set<RunningRequest>();
   #hasVisitors = false;
   #refusalsCount = 0;
-  /** How many trusted requests wait for room, and whether the last place went to a visitor. The two kinds alternate. */
+  /** How many trusted requests wait for a free handler, and whether a visitor got the last one. The two kinds alternate. */
   #trustedWaitingCount = 0;
   #wasVisitorLast = false;
   #runningSize = 0;
@@ -219,14 +224,20 @@ export class Dispatcher {
     while (!this.#visitors.isEmpty && mayStart() && this.#visitors.startNext(this.#startVisitors)) this.#wasVisitorLast = true;
   };
 
-  /** Returns undefined if a request can be read now. A server that has met no visitor leaves its requests in the log. */
+  /**
+   * Returns what to wait for before reading a request, or undefined. Until it has seen a visitor, a server reads only when a
+   * handler is free.
+   */
   #waitToRead(): Promise<void> | undefined {
     const hasNoRoom = this.#hasVisitors ? this.#visitors.isFull || this.#refusalsCount >= refusalsMax : this.#isFull;
     if (hasNoRoom) return this.#nextEnd();
     return this.#membership.current?.member.renewLeaseBelow(0) ?? this.#yielder.yieldIfDue();
   }
 
-  /** A server that was frozen finds requests in its socket that others have answered since. */
+  /**
+   * Holds a batch back until the membership is confirmed. A server that was frozen may have lost its partitions, and find
+   * requests in its socket that other servers have answered since.
+   */
   async #admit({ partition, end }: DecodedBatch): Promise<void> {
     const ownership = this.#membership.current;
     const owned = this.#progress.partitions.get(partition.partition)?.owned;
@@ -271,9 +282,9 @@ export class Dispatcher {
   }
 
   /**
-   * Lets the commit pass requests whose deadline is over, which no server would start again. Another handler must have ended in
-   * time since their start. So a server whose handlers all hang still looks stuck, and `concurrency: 1` keeps its order in a
-   * handover.
+   * Counts running requests as finished once their deadline has passed, because no server would start them again. The group's
+   * offset can then move on. That requires that another handler has ended in time since they started. So a server whose handlers
+   * all hang still shows a growing lag, and with `concurrency: 1` the next owner of a partition does not overtake them.
    */
   #giveUpOverdue(): void {
     for (const [running, [progress, handledCount]] of this.#running) {

@@ -1,5 +1,12 @@
-// A server's record of the requests that it runs, and its commits of them. The coordinator merges the commits of all servers; see
-// ts/coordinator/groups/machine/request-progress.ts.
+// Tracks which requests a *server* has started and finished, and commits that to the group's coordinator. A server reads requests
+// from a topic in a consumer group (`client.serve`). Its dispatcher (dispatcher.ts) owns this state.
+//
+// Handlers finish in any order, and may outlive the ownership of their partition, so one offset cannot describe the progress. Say
+// a server has read up to offset 10, and 7 and 9 are still running. It commits `next: 10, running: [7, 9]`. The coordinator now
+// *lists* 7 and 9 as unfinished. A later commit has `running: [9], finished: [7]`. If the server then stops committing for
+// `timeoutMs`, 9 is *abandoned*, and the partition's owner runs it again.
+//
+// The coordinator merges the commits of all servers; see ts/coordinator/groups/machine/request-progress.ts.
 
 import { coalesced } from '@millrace/common/async';
 import { topicIdBytes } from '@millrace/protocol/ids';
@@ -33,14 +40,19 @@ export class RunningRequest {
   }
 }
 
-/** The requests of one partition. It outlives the ownership until all of them are committed as finished. */
+/** The requests of one partition. It is kept after the partition has moved away, until all are committed as finished. */
 export class PartitionProgress {
   owned: OwnedPartition;
-  /** As of the last commit: the position after the started requests, and the unfinished requests of other servers. */
+  /** The offset after the last request that any server has started, as of the last commit's response. */
   storedNext: Position | undefined;
+  /** The offsets of requests that other servers have left unfinished, and that this one must run. */
   abandoned = new Set<number>();
+  /** How many of the partition's requests are still running on other servers. */
   #elsewhereCount = 0;
-  /** The ownership that the coordinator has responded for, and the one whose final position it has received. */
+  /**
+   * A server can own a partition several times, each with a new `OwnedPartition`. `#loaded` is the last one for which a commit
+   * has had a response. `#handedOver` is the last one that has ended and whose final position is committed.
+   */
   #loaded: OwnedPartition | undefined;
   #handedOver: OwnedPartition | undefined;
   readonly #running = new Set<RunningRequest>();
@@ -55,6 +67,7 @@ export class PartitionProgress {
     return this.owned.phase !== 'stopping' && this.owned.phase !== 'released';
   }
 
+  /** Whether earlier owners of the partition have requests that are not finished. */
   get hasInherited(): boolean {
     return this.abandoned.size + this.#elsewhereCount > 0;
   }

@@ -1,3 +1,11 @@
+// Implements `client.serve`, the server side of request and reply over topics. A caller (caller.ts) writes a request record with
+// three headers: a correlation ID, the topic for the reply, and a deadline. The server runs the application's handler, and writes
+// its result or error to the reply topic with the same correlation ID.
+//
+// This file takes each single request from its headers to its reply. The dispatcher (dispatcher.ts) reads the topic, decides
+// when each request starts, and commits. A request is *abandoned* when this server leaves it unfinished for another one to run,
+// for example because closing has timed out.
+
 import { unlessAborted } from '@millrace/common/async';
 import { describe, timerMsMax } from '../arguments.js';
 import { invokeCallback, lazySignal, warn } from '../callbacks.js';
@@ -264,7 +272,10 @@ export class RequestServer {
     return sendWithRetries(this.#context, this.#producer, reply, deadline - this.#nowMs, isWanted);
   }
 
-  /** A node's time that no majority has confirmed may be hours ahead. A deadline must then have passed by the local clock too. */
+  /**
+   * The time against which deadlines are checked. If a majority of nodes has not confirmed the node's clock, it may be hours
+   * ahead. A deadline must then have passed by the local clock too.
+   */
   get #nowMs(): number {
     const { clock, connection } = this.#context;
     return connection.isTimeUnconfirmed ? Math.min(connection.clusterTimeMs, clock.wallMs()) : connection.clusterTimeMs;
