@@ -239,7 +239,7 @@ impl Sender<'_> {
         self.outlet.on_pushed(pass.number, size, is_live);
         self.subscription.credit.spend(size);
         pass.filled.extend(self.is_outlet_busy(pass).then_some(self.subscription.outlet));
-        Ok(self.subscription.credit.count_turn())
+        Ok(self.subscription.credit.count_served())
     }
 }
 
@@ -300,7 +300,7 @@ impl Attached<'_> {
             host.keep_queue_short(socket);
         }
         if self.subscription.credit.start_read(self.cursor.queue_place(self.id), size_max) {
-            (self.cursor.state, self.cursor.served_at) = (State::Stopped, self.subscription.credit.count_turn());
+            (self.cursor.state, self.cursor.served_at) = (State::Stopped, self.subscription.credit.count_served());
             self.env.events.push(Event::CursorRead { cursor: self.id, position: self.cursor.position, size_max });
         }
         Next::Later

@@ -61,7 +61,8 @@ pub struct Credit {
     starved: BTreeSet<QueuePlace>,
     /// The cursors that wait for the read to end.
     unread: BTreeSet<QueuePlace>,
-    turns_count: u64,
+    /// How many pushes and reads the subscription's cursors have got.
+    served_count: u64,
     grants_count: u64,
 }
 
@@ -76,7 +77,7 @@ impl Credit {
 
     /// A client has no reason to grant credit much more often than it gets pushes.
     pub fn expects_grant(&self) -> bool {
-        self.grants_count < self.turns_count + SPARE_GRANTS
+        self.grants_count < self.served_count + SPARE_GRANTS
     }
 
     pub fn add(&mut self, size: i64) {
@@ -98,9 +99,9 @@ impl Credit {
     }
 
     /// Returns `QueuePlace::served_at` for a cursor that has just got a push or a read.
-    pub fn count_turn(&mut self) -> u64 {
-        self.turns_count += 1;
-        self.turns_count
+    pub fn count_served(&mut self) -> u64 {
+        self.served_count += 1;
+        self.served_count
     }
 
     /// Returns false if the cursor has to wait for another one's read.
@@ -126,7 +127,7 @@ impl Credit {
         self.unread.remove(&place);
     }
 
-    /// The cursors whose turn it is. Each calls this again after its step, so a little credit does not wake thousands.
+    /// The cursors to serve next. Each calls this again after its step, so a little credit does not wake thousands.
     pub fn take_next(&mut self) -> [Option<QueuePlace>; 2] {
         if self.balance <= 0 {
             return [None; 2];

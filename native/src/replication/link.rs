@@ -7,7 +7,7 @@
 //! its next check. Say a leader sends a batch at 0.1 s, and checks every 0.5 s. If nothing has come back at 1.5 s, the link is
 //! *overdue*, and the control plane tests the path to that node. At 3 s the leader closes the link.
 //!
-//! The follower may never have seen that batch, or the close. It finds out when it sends a `Ping`, which idle links do in turn.
+//! The follower may never have seen that batch, or the close. It finds out when it sends a `Ping`, which idle links do in rotation.
 
 use super::frame::{Frame, FrameError, HEADER_SIZE};
 use super::inbox::{Frames, Inbox};
@@ -35,7 +35,7 @@ const PING_CHECKS_MAX: usize = 40;
 /// A response takes up to one check interval and a round trip.
 const OVERDUE_CHECKS: u64 = 2;
 
-/// Whether it is the link's turn to send a `Ping` at this check, on a shard with this many links.
+/// Whether the link is due to send a `Ping` at this check, on a shard with this many links.
 pub fn is_ping_due(id: LinkId, checks_count: u64, links_count: usize) -> bool {
     let round = links_count.div_ceil(PINGS_PER_CHECK).clamp(2, PING_CHECKS_MAX);
     (id + checks_count).is_multiple_of(round as u64)

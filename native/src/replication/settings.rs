@@ -9,7 +9,7 @@ pub struct ReplicationSettings {
     pub chunk_size: usize,
     /// Batch bytes that a leader may send on one link beyond those that are durable on the follower.
     pub window_size: u64,
-    /// Batch bytes in one frame, unless a single batch is larger. Partitions take turns frame by frame.
+    /// Batch bytes in one frame, unless a single batch is larger. Partitions are served round-robin, one frame each.
     pub frame_size: usize,
     /// The largest batch that any partition may hold.
     pub batch_size_max: usize,

@@ -315,7 +315,7 @@ impl Follower {
     }
 
     pub fn receive<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
-        // The links take turns at going first, so that one cannot take all memory that a slow disk frees.
+        // A different link goes first each time, so that one cannot take all memory that a slow disk frees.
         let last = self.last_receiver;
         self.for_each_link(cx, |follower, cx, id| if id > last { follower.receive_on(cx, id) } else { Ok(()) });
         self.for_each_link(cx, |follower, cx, id| if id <= last { follower.receive_on(cx, id) } else { Ok(()) });

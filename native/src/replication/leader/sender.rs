@@ -26,7 +26,7 @@ pub struct Sender {
     streams: FxHashMap<SessionId, Stream>,
     /// Sessions with batches to send. These queues may hold sessions that have ended.
     ready: VecDeque<SessionId>,
-    /// Sessions that wait for their turn to read from a file.
+    /// Sessions that must read from a file, and wait until the link has fewer than `READS_MAX` reads.
     awaiting_read: VecDeque<SessionId>,
     /// Sessions that wait for the throttle, and when it lets them continue.
     throttled: VecDeque<SessionId>,
@@ -60,7 +60,7 @@ impl Sender {
         assert!(previous.is_none(), "a repeated session id must have been rejected earlier");
     }
 
-    /// Lets the waiting sessions take another turn, because the throttle may no longer apply to them.
+    /// Queues the throttled sessions again, because the new throttle may not apply to them.
     pub fn set_throttle(&mut self, throttle: Option<LinkThrottle>) {
         self.throttle = throttle;
         self.release_throttled();
@@ -148,7 +148,7 @@ impl Sender {
         while self.can_send_batches() && link.outbox.size() < 2 * cx.settings.frame_size {
             let reader = if self.can_read() { self.awaiting_read.pop_front() } else { None };
             let Some(session) = reader.or_else(|| self.ready.pop_front()) else { break };
-            self.take_turn(cx, link, session);
+            self.serve_session(cx, link, session);
         }
         if self.offsets_due_ms.is_none_or(|due_ms| due_ms > cx.now_ms) {
             return;
@@ -162,11 +162,11 @@ impl Sender {
     }
 
     /// Queues one frame of the session's batches, or starts to read them.
-    fn take_turn<S>(&mut self, cx: &mut Context<'_, S>, link: &mut Link, session: SessionId) {
+    fn serve_session<S>(&mut self, cx: &mut Context<'_, S>, link: &mut Link, session: SessionId) {
         assert!(self.sent_size < self.credit_limit, "a link sends batches only while it has credit");
         let can_read = self.can_read();
         let Some(stream) = self.streams.get_mut(&session) else { return };
-        debug_assert!(stream.is_queued && !stream.terms.is_paused, "only a queued session takes a turn");
+        debug_assert!(stream.is_queued && !stream.terms.is_paused, "only a queued session is served");
         let Some(log) = stream.offsets(cx.store) else { return self.ended.push(session) };
         let throttle = self.throttle.as_ref().filter(|throttle| stream.is_subject_to(throttle, cx.store));
         let blocked_until_ms = throttle.and_then(|throttle| self.bucket.blocked_until_ms(throttle, cx.now_ms));

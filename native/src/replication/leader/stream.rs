@@ -31,7 +31,7 @@ pub struct Stream {
     pub read: Option<ReadBytes>,
     /// The size of the next batch, if a read found it larger than a frame.
     pub oversize: usize,
-    /// The session is waiting for its turn to send batches, or for a read.
+    /// The session is in one of the sender's queues, or is waiting for a read.
     pub is_queued: bool,
     /// The session is listed among those with changed offsets.
     pub is_offsets_queued: bool,
