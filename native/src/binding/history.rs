@@ -1,4 +1,18 @@
-//! Exports the scans for a page of history. `push/history.rs` describes the calls.
+//! Lets TypeScript search a partition for its last records that match a filter. ts/gateway/tables/history.ts uses this to serve a
+//! topic's *history*: pages of matching records, from the newest backward. This file only converts arguments and results, and
+//! `push/history.rs` does the work.
+//!
+//! `BindingCursors` is the thread's native state for subscriptions. A *scan* (`BindingScan`) filters the batches of one range of
+//! offsets, which TypeScript reads and passes in (`cursors.rs`). The calls come in this order:
+//!
+//! 1. `scan_for_history` creates a scan of the offsets from `from` to just before `until`. `selection` has the filter. The scan
+//!    keeps only the last matches, at most `count_max` records and `size_max` bytes.
+//! 2. After running the scan, `take_progress` says that the offsets from `from` to just before `next` have been read, and gives
+//!    the timestamps of the first and the last record read. `from` may be lower than requested, though not below `log_start`,
+//!    because the first batch is read whole.
+//! 3. `matches` lists the kept matches in offset order. Before them may come one that the limits pushed out, with `is_kept`
+//!    false.
+//! 4. `take_batches` removes the last `count` kept records, and returns them as Kafka record batches.
 
 use super::cursors::{BindingCursors, BindingScan, BindingSelectionSpec, at};
 use crate::push::{HistorySpec, Match};

@@ -1,4 +1,16 @@
-//! Exports what a shard's leaders know of their keys, for ts/gateway/tables/key-owner.ts on the same thread.
+//! Lets TypeScript ask a partition's leader where a key's latest record is (docs/internals/keys.md). The caller is
+//! ts/gateway/tables/key-owner.ts, on the thread of the store that holds the partition. These methods only convert arguments and
+//! results; `storage/store/keys.rs` does the work.
+//!
+//! The leader has a map in memory from keys to offsets, which may lack any key. `latest_of` returns one of these answers:
+//!
+//! - `{ kind: 'value', end: 105 }`: the key's latest record is at offset 104. With `'tombstone'`, that record has a null value.
+//! - `{ kind: 'unknown', end: 100 }`: the key has no record from 100 on. The caller must search the log below 100, and can store
+//!   the result with `learn_latest`. Its `read_until` is the offset up to which the caller has searched.
+//! - Nothing: this replica does not lead in the given epoch, does not know its high watermark yet, or is offline.
+//!
+//! A search above the last stable offset must skip the records of open and aborted transactions. `uncommitted_ranges` lists
+//! those. It returns nothing if there are too many, or if it would have to read a file.
 
 use super::data_directory::partition_id;
 use super::guarded;
@@ -41,6 +53,7 @@ pub struct UncommittedRange {
 
 #[napi]
 impl BindingStore {
+    // Limits the bytes that the maps of all the store's partitions take together.
     #[napi]
     pub fn limit_latest_offsets(&mut self, size_max: f64) {
         self.change(|store| store.limit_latest_offsets(size_max as usize));

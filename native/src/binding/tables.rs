@@ -1,4 +1,21 @@
-//! Exports a thread's views and tables (`push/table/`), and the scans for latest records. `Tables` describes the calls.
+//! Lets TypeScript (ts/gateway/tables/) drive the native side of tables. This file only converts arguments and results. The work
+//! is done in `push/table/`, and docs/internals/tables.md explains the design. `BindingCursors` is one thread's native state for
+//! subscriptions, and TypeScript chooses the ids.
+//!
+//! - A *table* is a client's subscription to the latest record, or *row*, of each key that it selects, and to every later change.
+//!   A *stream* is a table that gets a topic's newest records instead.
+//! - A *view* is the node's copy in memory of a topic's rows, or of its newest records. All threads serve their tables from it.
+//!   One thread, its *host*, reads the topic into it.
+//! - A *barrier* proves that a view is current. TypeScript calls `start_barrier`, asks the leaders where their logs end, and
+//!   passes the answers to `end_barrier`. If a log ends at 100, the barrier is reached once the view has read up to 100.
+//! - A *backfill* reads from disk the rows that a view lacks because the topic does not fit in memory. TypeScript gets the
+//!   offsets from `backfill_ranges`. For each range it runs a scan from `scan_for_table`, and passes that to `add_rows`. It ends
+//!   with `end_table_read`.
+//! - A *scan* (`BindingScan`) filters batches that TypeScript reads and passes in. Here it finds the latest record of each
+//!   selected key. `scan_for_latest` creates one for a single lookup without a table, and `found` returns its result.
+//! - A table that wants only the newest N rows first *ranks* the records by timestamp, partition and offset, to choose its keys.
+//!
+//! The `///` comments here are copied into the generated TypeScript declarations, and the `//` comments are not.
 
 use super::cursors::{BindingCursors, BindingScan, BindingSelectionSpec, at};
 use crate::fast_path::PartitionKey;
@@ -10,6 +27,8 @@ use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
 use std::sync::Arc;
 
+// `size` is in bytes. A view is complete if it holds the whole topic. `may_fit` says that an incomplete one is worth loading
+// again, because twice the memory that it had reached is now free.
 #[napi(object, js_name = "ViewStatus")]
 pub struct BindingViewStatus {
     pub size: i64,
@@ -64,6 +83,7 @@ impl BindingCursors {
         ends.unwrap_or_default()
     }
 
+    // Returns whether this thread is the view's host. The kind `rows` is for tables, and the other two are for streams.
     #[napi(ts_args_type = "id: number, topicId: string, kind: 'rows' | 'read_committed' | 'read_uncommitted'")]
     pub fn open_view(&mut self, id: i64, topic_id: String, kind: String) -> bool {
         let kind = match kind.as_str() {
@@ -94,6 +114,7 @@ impl BindingCursors {
     /// `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable.
     #[napi]
     pub fn end_barrier(&mut self, view: i64, logs: String, ends: &[f64]) {
+        // `logs` identifies the partitions' logs. Its hash goes into the *checkpoints* from which clients resume their tables.
         let convert = |&[start, end]: &[f64; 2]| {
             (end >= 0.0).then(|| PartitionEnds { log_start: at(start as i64), last_stable: at(end as i64) })
         };
@@ -104,10 +125,14 @@ impl BindingCursors {
     /// See `Barriers::backdate`.
     #[napi]
     pub fn backdate_barrier(&mut self, view: i64, current_ms: f64, source_ms: Option<f64>) {
+        // The latest barrier proves only that the view was current at the earlier time `current_ms`. Either an open transaction
+        // hides records that were committed since, or the topic is a mirror that lags behind its source.
         let source_ms = source_ms.map(|source_ms| source_ms as u64);
         self.with(|cursors| cursors.tables().backdate_barrier(ViewId(view as u64), current_ms as u64, source_ms));
     }
 
+    // Makes the view read a partition again, because its log has lost records or the view may have missed a tombstone. With
+    // `gives_up`, the view skips the partition's existing records, so that only the tables that need an unreadable one fail.
     #[napi]
     pub fn reload_partition(&mut self, view: i64, partition: u32, gives_up: bool) {
         self.with(|cursors| cursors.tables().reload(ViewId(view as u64), partition, gives_up));
@@ -119,11 +144,13 @@ impl BindingCursors {
         self.with(|cursors| cursors.open_table(CursorId(id as u64), SubscriptionId(id as u64), ViewId(view as u64), checkpoint));
     }
 
+    // The table then gets no value that was replaced, and no key that was deleted, before it opened. Call it before `sync_table`.
     #[napi]
     pub fn hide_past(&mut self, table: i64) {
         self.with(|cursors| cursors.tables().hide_past(CursorId(table as u64)));
     }
 
+    // For one page of a listing in key order: the table may leave out the keys up to this one.
     #[napi]
     pub fn start_after(&mut self, table: i64, key: &[u8]) {
         self.with(|cursors| cursors.tables().start_after(CursorId(table as u64), key));
@@ -136,6 +163,7 @@ impl BindingCursors {
         self.with(|cursors| cursors.tables().make_stream(CursorId(table as u64), first, later_count as usize));
     }
 
+    // Asks for a message that tells the client when its table has every write that was acknowledged before this call.
     #[napi]
     pub fn sync_table(&mut self, id: i64) {
         self.with(|cursors| cursors.tables().sync(CursorId(id as u64)));
@@ -165,6 +193,7 @@ impl BindingCursors {
         let source = self.with(|cursors| Arc::clone(cursors.tables().source_of(CursorId(table as u64))));
         let set =
             source.filter.keys.as_ref().filter(|set| set.prefixes().is_empty() && set.keys().len() <= count_max as usize)?;
+        // JavaScript gets each binary key as a Latin-1 string.
         Some(set.keys().iter().map(|key| key.iter().copied().map(char::from).collect()).collect())
     }
 
@@ -181,6 +210,7 @@ impl BindingCursors {
         scan.with(|scan| self.with(|cursors| cursors.tables().add_rows(id, partition, scan.latest(), log_start))) as u32
     }
 
+    // Reads the partition of the current backfill range again from its beginning, because a tombstone may have been missed.
     #[napi]
     pub fn restart_range(&mut self, table: i64) {
         self.with(|cursors| cursors.tables().restart_range(CursorId(table as u64)));
@@ -201,6 +231,7 @@ impl BindingCursors {
 
 #[napi]
 impl BindingScan {
+    // Tells the scan that the leader's log starts at `log_start`, and has no batches below `next`.
     #[napi]
     pub fn skip_to(&mut self, log_start: i64, next: i64) {
         self.with(|scan| scan.skip_to(at(log_start), at(next)));
@@ -219,6 +250,8 @@ impl BindingScan {
     /// See `Scan::resume`. Each key has one character for each byte.
     #[napi]
     pub fn resume(&mut self) -> Option<Vec<String>> {
+        // Lets an unfinished scan read on, to learn whether later records replace the ones that it has found. If its page is
+        // already full, the result lists the only keys that still matter.
         self.with(|scan| Some(scan.resume()?.map(|key| key.iter().copied().map(char::from).collect()).collect()))
     }
 

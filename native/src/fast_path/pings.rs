@@ -1,4 +1,10 @@
-//! Answers the pings of WebSocket clients. TypeScript gets the unusual ones, and so enforces the limit on floods.
+//! Answers the Ping messages of WebSocket clients on the *fast path*, that is, in native code without entering JavaScript. A Ping
+//! is a request of Millrace's own protocol, not a WebSocket control frame. Its Pong has the node's clock and health.
+//! `messages.rs` calls `Pings::answer` for incoming frames.
+//!
+//! A ping that is not answered here takes the *slow path*: TypeScript handles it like any other request. Each connection gets at
+//! most one pong from here in each period of 500 ms. If a client sends 100 pings within one period, the other 99 reach
+//! TypeScript, whose limit on floods therefore still applies.
 
 use super::websocket_output::Outgoing;
 use crate::net::frame::websocket::WHOLE_MESSAGE;
@@ -13,16 +19,18 @@ const PERIOD_MS: u64 = 500;
 
 #[derive(Default)]
 pub struct Pings {
-    /// TypeScript keeps it up to date. Only visitors get its `pace_ms`.
+    /// What each pong reports. TypeScript keeps it up to date. Its `pace_ms`, which asks a client to ping less often, is sent
+    /// only to *visitors*: clients with a limited token, typically web pages.
     pub status: NodeStatus,
+    /// The number of the current period: the monotonic time divided by `PERIOD_MS`.
     period: u64,
     /// The connections that have had a pong in this period.
     answered: FxHashSet<ConnectionNumber>,
 }
 
 impl Pings {
-    /// Returns `None` if the frame is no ping or must take the slow path. `is_free` says whether the connection may use a request
-    /// id now.
+    /// Queues a pong in `out`. Returns `None`, and sends nothing, if the event is not a ping or must take the slow path.
+    /// `is_free` says whether none of the connection's requests in flight has the given request id.
     pub fn answer(
         &mut self,
         net: &Net,
@@ -38,7 +46,8 @@ impl Pings {
         if std::mem::replace(&mut self.period, now.monotonic_ms / PERIOD_MS) != self.period {
             self.answered.clear();
         }
-        // The state is `Busy` before the login and after a Goodbye.
+        // A pong must not overtake frames that TypeScript has yet to process. The state is `Busy` before the client has logged
+        // in, and after the node has announced with a Goodbye message that it will close the connection.
         let is_ready = net.slow_path_state(connection) != SlowPathState::Busy && !net.has_unprocessed_frames(connection);
         if !(is_ready && is_free(connection, request_id) && self.answered.insert(connection)) {
             return None;

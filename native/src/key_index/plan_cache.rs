@@ -1,11 +1,20 @@
-//! Keeps the plans and unfinished passes of one shard between selects, in bounded memory that clients share fairly.
+//! Caches the searches of one shard's key indexes between the pages of a read, in bounded memory that clients share fairly.
 //!
-//! Without this cache, every page of a large read would repeat the pass (plan.rs). Evicting by age alone would let one client
-//! with many queries push out the work of all others.
+//! A *key index* maps each key of a partition to its *postings*, each of which locates one record. It consists of immutable files
+//! called *runs*, sorted by key. Readers want records in offset order, so even a query's first page needs a walk over all its
+//! keys. That walk is a *pass*, and is done in bounded steps. Its result, the postings sorted by offset, is a *plan* (plan.rs). A
+//! cache entry's `Stage` is either an unfinished pass or a plan. select.rs calls `find` for each page, and `insert` after each
+//! step of a pass.
 //!
-//! So each entry has an owner: the client that started its pass. Any client with the same query may use it. Room is made at the
-//! expense of the owner that holds the most. A pass is evicted only for an owner with fewer entries, so passes cannot keep
-//! evicting each other. A pass that finds no room is dropped, and its reader scans the log.
+//! Without this cache, every page of a large read would repeat the pass. Evicting by age alone would let one client with many
+//! queries push out the work of all others. So each entry has an *owner*: the client that started its pass. Any client with the
+//! same query may use it. There are two limits:
+//!
+//! - The number of entries. Room is made at the expense of the owner that has the most. A pass that is in use is evicted only for
+//!   an owner with fewer entries, so passes cannot keep evicting each other. Say the cache is full with 127 passes of client A
+//!   and one of B. A new pass of B evicts A's least recently used. A new pass of A is dropped, and its reader scans the log.
+//! - The total number of postings. Above it, entries are *halved*: they drop at least half of their postings and cover a shorter
+//!   range of offsets. A later pass finds the rest.
 
 use super::Limits;
 use super::plan::{Query, Stage};
@@ -14,10 +23,12 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// An entry that has not been used for this long has probably lost its reader. A visitor's quota delays it by at most 10 s.
+/// An entry that has not been used for this long has probably lost its reader. The limit is well above the 10 s for which a quota
+/// can delay the next read of a visitor (a client with a limited token).
 const ABANDONED_MS: u64 = 30_000;
 
-/// An index's number, the generation of its runs, and the truncation count of its log. A plan is valid while these stay the same.
+/// Identifies the state of an index: its number, the compaction generation of the log from which its runs were built, and how
+/// often that log has been truncated. A plan is valid while these stay the same.
 pub type Version = (u64, Generation, u32);
 
 pub struct Entry {
@@ -27,17 +38,18 @@ pub struct Entry {
     pub stage: Stage,
     /// Whether its pass would be cheap to repeat.
     pub is_cheap: bool,
-    /// Where its owner's last page started.
+    /// The offset at which the owner's last page started. The owner no longer needs the postings below it.
     pub read_from: Offset,
     pub used_ms: u64,
 }
 
 impl Entry {
+    /// Whether little is lost by dropping the entry, because it is cheap to rebuild or abandoned.
     fn is_expendable(&self, now_ms: u64) -> bool {
         self.is_cheap || now_ms >= self.used_ms + ABANDONED_MS
     }
 
-    /// Whether halving it drops only postings that its owner has read.
+    /// Whether the owner has read at least half of the plan, so that halving drops only postings that it no longer needs.
     fn is_half_read(&self) -> bool {
         let unread = self.stage.plan().and_then(|plan| plan.postings_from(self.read_from));
         unread.is_some_and(|unread| unread.len() <= self.stage.postings_count() / 2)
@@ -49,7 +61,8 @@ impl Entry {
 pub struct PlanCache(Vec<Entry>);
 
 impl PlanCache {
-    /// Returns a plan, or else takes out a pass for its next step. The result includes the owner.
+    /// Looks for an entry that can serve the query in `range`, and returns its stage and owner. A plan is preferred, and stays in
+    /// the cache. A pass is removed, so that the caller can run its next step and then insert it again.
     pub fn find(
         &mut self,
         version: Version,
@@ -79,7 +92,8 @@ impl PlanCache {
                 return false;
             }
         }
-        // Readers that take turns would evict each other's plans before every page, so plans are shortened instead.
+        // If plans were evicted to meet the limit on postings, readers that alternate would evict each other's plans before every
+        // page. So plans are shortened instead.
         while self.0.iter().map(|entry| entry.stage.postings_count()).sum::<usize>() > 2 * limits.plan_postings_max {
             let index = self.to_halve(now_ms);
             let Entry { stage, read_from, .. } = &mut self.0[index];
@@ -88,6 +102,8 @@ impl PlanCache {
         true
     }
 
+    /// Returns the index of the entry to evict, which may be the new, last one. In order of importance, it prefers an expendable
+    /// entry, the owner with the most entries, a plan over a pass, and the least recently used.
     fn to_evict(&self, now_ms: u64) -> usize {
         let count_of = |entry: &Entry| self.0.iter().filter(|other| other.owner == entry.owner).count();
         let (new, new_count) = (self.0.len() - 1, self.0.last().map_or(0, count_of));
@@ -101,6 +117,8 @@ impl PlanCache {
         allowed.max().map_or(new, |(.., Reverse(index))| index)
     }
 
+    /// Returns the index of the entry to halve. In order of importance, it prefers an expendable or half-read entry, the owner
+    /// with the most postings, and the largest entry.
     fn to_halve(&self, now_ms: u64) -> usize {
         let held_by = |owner| self.0.iter().filter(|entry| entry.owner == owner).map(|entry| entry.stage.postings_count()).sum();
         let rank = |entry: &Entry| -> (bool, usize, usize) {

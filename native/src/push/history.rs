@@ -1,5 +1,14 @@
-//! Finds the last records of a range that match a filter. ts/gateway/tables/history.ts chooses the ranges, and merges the records
-//! of a topic's partitions into a page.
+//! Finds the last records in a range of one partition that match a filter. It serves a topic's *history*: pages of matching
+//! records, from the newest backward. ts/gateway/tables/history.ts chooses the ranges, and merges the records of a topic's
+//! partitions into a page.
+//!
+//! A log can only be read forward, so the whole range is read, and each new match pushes out the oldest once a limit is reached.
+//! Say `count_max` is 2, and offsets 10, 14, 17 and 19 match. Then 17 and 19 are *kept*. Only the offset, timestamp and size of
+//! 14 are remembered, which tells the caller where the next older match is.
+//!
+//! A *scan* (`scan.rs`) drives this type. For each `Chunk` of batches that has been read from the log, it calls `start_walk`, and
+//! then `step` until the chunk is done. A `Walk` visits the chunk's records. Each step stops when its `budget` of estimated CPU
+//! cost is spent, so that a large chunk does not block the thread.
 
 use super::filter::{Candidate, Selection};
 use super::hub::Hub;
@@ -11,6 +20,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+/// Which offsets to search, and how many records and bytes of matches to keep.
 pub struct HistorySpec {
     /// The scan also reads the offsets before this range that share its first batch, down to `log_start`.
     pub range: Range<Offset>,
@@ -31,11 +41,12 @@ pub struct Match {
 pub struct History {
     selection: Arc<Selection>,
     spec: HistorySpec,
+    /// The offsets that are still to be read, and the bytes read so far.
     pub(super) reach: Reach,
     /// The last matches so far, in offset order, within the limits of `spec`.
     kept: VecDeque<(Match, Selected)>,
     size: usize,
-    /// The match before the kept ones.
+    /// The newest match that the limits have pushed out of `kept`.
     dropped: Option<Match>,
     /// The timestamps of the first and the last record that were read, whether they match or not.
     timestamps: Option<(i64, i64)>,
@@ -47,7 +58,8 @@ impl History {
         Self { selection, spec, reach, kept: VecDeque::new(), size: 0, dropped: None, timestamps: None }
     }
 
-    /// The whole first batch is visited, because a scan of the preceding range would have to read and decompress it again.
+    /// Starts to visit a chunk that was read at `from`. The range is extended down to the start of its first batch, because
+    /// otherwise the scan of the preceding range would have to read and decompress that batch again.
     pub(super) fn start_walk(&mut self, from: Offset, chunk: Chunk) -> Walk {
         if from == self.spec.range.start {
             self.spec.range.start = chunk.base.max(self.spec.log_start).min(from);
@@ -56,6 +68,7 @@ impl History {
         Walk::new(self.reach.range.start..chunk.next.min(self.reach.range.end))
     }
 
+    /// Visits records until the walk ends or `budget` is spent. The closure returns the cost of each record.
     pub(super) fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
         self.reach.step(walk, input, budget, hub, |record| {
             let candidate = Candidate::new(record);
@@ -64,6 +77,7 @@ impl History {
                 return Some(candidate.cost());
             }
             let selected = Selected::of(record);
+            // A record that is too large to send gets a size above any limit, so it is never kept.
             let size = if selected.is_too_large() { u32::MAX as usize } else { RECORD_OVERHEAD_MAX + selected.size() };
             self.kept.push_back((Match { offset: record.offset, timestamp: selected.timestamp(), size }, selected));
             self.size += size;
@@ -76,19 +90,22 @@ impl History {
         })
     }
 
-    /// Returns the offsets that have been read, and the bytes since the last call. The scan may then run again.
+    /// Returns all offsets that have been read, and the bytes read since the last call. A scan pauses after a limited amount of
+    /// reading. This call resets that count, so the scan may then continue.
     pub fn take_progress(&mut self) -> (Range<Offset>, usize) {
         let fresh = Reach::new(self.reach.range.clone());
         let Reach { range, scanned_size, .. } = std::mem::replace(&mut self.reach, fresh);
         (self.spec.range.start..range.start, scanned_size)
     }
 
+    /// The timestamps of the first and the last record that were read, or zeros if none was.
     #[must_use]
     pub fn timestamps(&self) -> (i64, i64) {
         self.timestamps.unwrap_or_default()
     }
 
-    /// The last matches in offset order, each with whether its record was kept. Only the first may not have been.
+    /// The last matches in offset order, each with whether its record is kept. All are, except that the list starts with
+    /// `dropped` if there is one.
     pub fn matches(&self) -> impl Iterator<Item = (Match, bool)> + '_ {
         self.dropped.map(|found| (found, false)).into_iter().chain(self.kept.iter().map(|(found, _)| (*found, true)))
     }

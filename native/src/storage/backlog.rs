@@ -1,9 +1,23 @@
-//! Tells whether the drive is what limits a shard, and from that how large a direct append must be to pay (decision 0037).
+//! Detects when the drive's bandwidth is what limits a shard, and chooses from that which batches bypass the journal (decision
+//! 0037). A *shard* is one thread's share of the node's partitions, with one write-ahead *journal* for all of them.
 //!
-//! The sign is a *standing backlog*: for a third of the time, a journal write has been in flight for long while much else waits.
-//! Weaker signs would mislead, because direct appends save bandwidth but cost CPU and latency:
-//! - A journal that is always busy may have many small writes, whose producers wait for the drive's latency.
-//! - A queue that is never empty may be due to busy cores. Direct appends would then slow the journal, and so keep the queue.
+//! A batch is normally written twice: to the journal, and later to its partition's segment file. A *direct append* writes it only
+//! to the segment, and syncs that. This saves bandwidth but costs CPU and latency, so by default it is used only if a partition
+//! has at least 384 KiB in one journal write. When the drive is the limit, 24 KiB is enough. The store's event loop reports the
+//! journal's load to `observe`, and `writeback/direct_append.rs` asks for `direct_append_size_min`.
+//!
+//! The journal has a *backlog* while a write has been in flight for 20 ms and at least 256 KiB are unacknowledged, or while 16
+//! MiB are. The drive counts as the limit during a *standing backlog*: when there has been a backlog for more than a third of the
+//! recent time. A level measures that. It rises by 2 for each millisecond with a backlog, falls by 1 for each without, and stops
+//! at 500. The backlog is standing from 100 on. So it starts after 50 ms of unbroken backlog, and ends at most about 400 ms after
+//! the last.
+//!
+//! Simpler signs would mislead:
+//!
+//! - A journal that is always busy may just have many small writes. Their producers wait for the drive's latency, and saving
+//!   bandwidth would not help them.
+//! - A queue that is never empty may be due to busy cores. Direct appends would then slow the journal, which would keep the queue
+//!   from emptying.
 //! - A write also looks slow if the shard's thread waits for a core before it sees the result, so that time does not count.
 //! - A single slow sync says nothing about the next.
 
@@ -18,10 +32,11 @@ pub struct BacklogConfig {
     pub large_size_min: usize,
     /// How long a backlog must last to be a standing one.
     pub duration_ms: u64,
-    /// A partition's share of a journal write is appended directly from this size on, which costs no more CPU than a second
-    /// write.
+    /// A partition's batches in one journal write are appended directly if they have at least this many bytes. From this size on,
+    /// that costs no more CPU than writing them twice.
     pub direct_append_size_min: usize,
-    /// The same under a standing backlog. Below it, the file system's own writes and the partial blocks outweigh the saving.
+    /// Replaces `direct_append_size_min` under a standing backlog. Below this size, the file system's metadata writes and the
+    /// partly filled blocks cost more bandwidth than is saved.
     pub backlogged_direct_append_size_min: usize,
 }
 
@@ -47,7 +62,7 @@ impl BacklogConfig {
 
 impl Default for BacklogConfig {
     fn default() -> Self {
-        // The cluster simulator's clients write little.
+        // The cluster simulator's clients write little, so it needs lower thresholds to exercise direct appends.
         let (scale, write_ms_min, duration_ms) = if cfg!(feature = "simulation") { (16, 0, 1) } else { (1, 20, 50) };
         Self {
             write_ms_min,
@@ -62,14 +77,15 @@ impl Default for BacklogConfig {
 
 /// The level rises by this much for each millisecond with a backlog, and falls by one for each without.
 const RISE: u64 = 2;
-/// The level stops at this many times the one at which a backlog stands. A long backlog then outlasts its producers' pauses.
+/// The highest level, as a multiple of the level at which a backlog becomes standing. The margin keeps a long backlog standing
+/// while its producers pause briefly.
 const LEVEL_MAX_FACTOR: u64 = 5;
 
 /// A leaky bucket of the time that the journal has had a backlog.
 pub struct Backlog {
     config: BacklogConfig,
     level: u64,
-    /// The last observation, which holds until the next.
+    /// When `observe` was last called, and the load that it was given. That load is assumed to last until the next call.
     observed_ms: u64,
     load: Option<JournalLoad>,
     /// The time with a backlog has been counted up to here.
@@ -85,7 +101,9 @@ impl Backlog {
         Self { config, level: 0, observed_ms: 0, load: None, counted_ms: 0, delay_read_ms: 0, run_delay_ms: 0 }
     }
 
-    /// Call this whenever the journal's load may have changed, with `None` if it is idle. See `Io::run_delay_ms`.
+    /// Updates the level. Call this whenever the journal's load may have changed. `load` has the unacknowledged bytes and the
+    /// start of the oldest write in flight, and is `None` if the journal is idle. `run_delay_ms` returns the total time for which
+    /// this thread has waited for a core.
     pub fn observe(&mut self, now_ms: u64, load: Option<JournalLoad>, run_delay_ms: impl FnOnce() -> u64) {
         let BacklogConfig { write_ms_min, size_min, large_size_min, .. } = self.config;
         let is_backlog = |load: &JournalLoad| {
@@ -100,7 +118,8 @@ impl Backlog {
             starved_ms = total_ms.saturating_sub(std::mem::replace(&mut self.run_delay_ms, total_ms));
             self.delay_read_ms = now_ms;
         }
-        // A write turns out to be slow only after a while, and then all of its time counts.
+        // A write turns out to be slow only after a while, and then all of its time counts. The extra 1 makes up for the fall
+        // below, which is applied to all elapsed time.
         if let Some(JournalLoad { submitted_ms, .. }) = slow {
             self.level += (RISE + 1) * now_ms.saturating_sub(submitted_ms.max(self.counted_ms) + starved_ms);
             self.counted_ms = now_ms;

@@ -1,5 +1,9 @@
-//! Refuses a data directory that has another format. This runs before the directory is locked, and it only reads, so a refused
-//! directory stays exactly as it was.
+//! Refuses a data directory whose on-disk format version is not the one that this release reads, with a message that says what to
+//! do. The node calls `check_format` at startup, and so do the tools that inspect a directory. It runs before the directory is
+//! locked, and it only reads, so a refused directory stays exactly as it was.
+//!
+//! Two files tell the version. The *superblock* identifies the data directory, and is stored as two copies that are written
+//! alternately (`AbFile`). The *metadata journal* holds the node's copy of the cluster's metadata, and has a version of its own.
 
 use super::OpenError;
 use crate::io::Io;
@@ -10,8 +14,8 @@ use crate::storage::journal::superblock::{SUPERBLOCK_MAGIC, SUPERBLOCK_NAME};
 use crate::storage::log::segment::DataPaths;
 use std::path::{Path, PathBuf};
 
-/// Checks the format of the superblock. A first start writes the metadata journal earlier, so that decides if there is no
-/// superblock. Files that are missing, unreadable or damaged pass, and are left to recovery.
+/// Checks the format of both copies of the superblock. If there is none, it checks the metadata journal, because a node's first
+/// start writes that before the superblock. Files that are missing, unreadable or damaged pass, and are left to recovery.
 ///
 /// # Errors
 /// The directory has an older or a newer format.
@@ -37,6 +41,7 @@ pub fn describe_metadata_format(found: u16) -> String {
     describe_format("the metadata journal", found, metadata::FORMAT)
 }
 
+/// The error message for `what`, such as "the data directory", whose format is `found` and not `supported`.
 pub(super) fn describe_format(what: &str, found: u16, supported: u16) -> String {
     let advice = if found < supported {
         "An earlier development build wrote it, and it cannot be converted. Move the directory aside, or choose an empty one \

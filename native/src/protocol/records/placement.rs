@@ -1,5 +1,10 @@
-//! The rules for the keys of state topics and of visitors: a key is short enough to be looked up, and is in the partition that
-//! Kafka's default partitioner chooses.
+//! Checks that a produced record's key is in the partition that Kafka's default partitioner chooses, and has at most
+//! `KEY_SIZE_MAX` bytes. A read by key looks only in that partition, so it would miss a record that a producer had put elsewhere.
+//! For example, `abc` hashes to 479,470,107, so in a topic with 4 partitions it belongs in partition 3.
+//!
+//! The check applies to *state topics*, which keep the current value of each key and serve reads by key. It also applies to every
+//! record from a *visitor*: an untrusted client with a limited token, typically a web page. The callers are the native and the
+//! TypeScript produce paths (`fast_path/record_checks.rs`, `binding/codec.rs`), and `visitor.rs`.
 
 use super::decode::{RecordError, Records};
 use super::key_set::KEY_SIZE_MAX;
@@ -13,7 +18,7 @@ pub struct Placement {
 }
 
 impl Placement {
-    /// A record without a key may be in any partition.
+    /// Returns the rule that the key breaks, if any. A record without a key may be in any partition.
     #[must_use]
     pub fn check(self, key: Option<&[u8]>) -> Option<Violation> {
         let key = key?;
@@ -23,8 +28,8 @@ impl Placement {
         (key.len() > KEY_SIZE_MAX).then_some(Violation::KeyTooLarge)
     }
 
-    /// Returns the index of the first record whose key breaks a rule, and that rule. The caller must have bounded the work by
-    /// scanning the batch.
+    /// Returns the index of the first record whose key breaks a rule, and that rule. `size_max` limits the decompressed size.
+    /// This visits every record, so the caller must already have validated the batch, which limits how much work it can cause.
     ///
     /// # Errors
     /// The records cannot be decoded.
@@ -32,7 +37,8 @@ impl Placement {
         for (index, record) in (0..).zip(&Records::open(batch, size_max)?) {
             let record = record?;
             match self.check(record.key) {
-                // A long key may be older than the state topic, and must remain deletable.
+                // A tombstone may have a long key. The key may have been written before the topic became a state topic, and it
+                // must remain possible to delete it.
                 Some(Violation::KeyTooLarge) if record.value.is_none() => {}
                 Some(violation) => return Ok(Some((index, violation))),
                 None => {}

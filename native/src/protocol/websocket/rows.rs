@@ -1,17 +1,25 @@
-//! Encodes the messages of tables (proto/millrace/v1/table.proto). A Rows message is a head, which is for one table, followed by
-//! a body that equal tables share.
+//! Encodes the protobuf messages that `push/table/` sends to WebSocket clients. proto/millrace/v1/table.proto defines the fields,
+//! whose numbers appear here as literals.
+//!
+//! A *table* is a client's subscription to the latest record, or *row*, of each key that it selects, and to every later change. A
+//! *stream* is a table that gets a topic's newest records instead. The first rows that either gets are its *load*.
+//!
+//! Many clients may have the same table, and encoding the rows for each would be costly. Protobuf allows fields in any order, so
+//! a Rows message is built in two parts. The *head* has the fields that differ between clients. The *body* has the rows, and is
+//! shared. Sending 50 KB of rows to 1,000 such clients takes one body and 1,000 small heads.
 
 use super::fields::FieldWriter;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
 
+/// The numbers of the `Rows` and `Heartbeat` fields in `ServerMessage`.
 const ROWS_FIELD: u8 = 29;
 const HEARTBEAT_FIELD: u8 = 67;
-/// Lower levels have no dynamic Huffman codes, and higher ones take twice as long for a few percent.
+/// Lower levels have no dynamic Huffman codes. Higher ones take twice as long, and save only a few percent more.
 const GZIP_LEVEL: u32 = 3;
 
-/// Orders rows by how recent they are. The default is the lowest.
+/// Orders rows by how recent they are: by timestamp, then partition, then offset. The default value is the lowest rank.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
     pub timestamp_ms: Option<u64>,
@@ -20,7 +28,7 @@ pub struct Rank {
 }
 
 impl Rank {
-    /// The fields have the same numbers in a Row and in a Rank.
+    /// Encodes the three fields, which have the same numbers in the messages `Row` and `Rank`.
     fn encode(self) -> FieldWriter {
         let fields = FieldWriter::new().number(3, self.partition.into()).number(4, self.offset);
         self.timestamp_ms.into_iter().fold(fields, |fields, timestamp_ms| fields.number_always(5, timestamp_ms))
@@ -31,20 +39,29 @@ pub struct RowFields<'row> {
     pub key: Option<&'row [u8]>,
     pub value: Option<&'row [u8]>,
     pub rank: Rank,
+    /// The record is too large to send, so the row has no value and no headers.
     pub is_too_large: bool,
 }
 
+/// The fields of a Rows message that are specific to one client's table.
 #[derive(Default)]
 pub struct RowsHead {
     pub subscription: u32,
+    /// The client must forget all rows that it had before this message.
     pub is_reset: bool,
+    /// The rows so far are not a state that the topic has had, so the client should not show them yet.
     pub is_partial: bool,
+    /// The table now has every write that was acknowledged before the client opened it, or last asked to sync.
     pub is_synced: bool,
+    /// The table is at most 2 s behind the leaders. Otherwise `lag_ms` estimates how far behind it is.
     pub is_live: bool,
     pub lag_ms: u64,
+    /// Opaque bytes with which the client can resume the table on any node. Empty in most messages.
     pub checkpoint: Vec<u8>,
+    /// The topic has records, but none with a key.
     pub lacks_keys: bool,
     pub sent_at_ms: u64,
+    /// Set at the end of a load. The client has every row of at least this rank, and must ignore lower ones.
     pub floor: Option<Rank>,
 }
 
@@ -72,19 +89,20 @@ pub fn encode_row<'row>(row: &RowFields, headers: impl Iterator<Item = (&'row [u
     [head.as_slice(), first, second, third, fourth, fifth, sixth].concat().into()
 }
 
-/// Appends one element of `Rows.log_starts`.
+/// Appends one element of `Rows.log_starts`, which tells the client to forget the partition's rows below `offset`.
 pub fn write_log_start(partition: u32, offset: u64, body: &mut Vec<u8>) {
     write_bytes(5, FieldWriter::new().number(1, partition.into()).number(2, offset).as_slice(), body);
 }
 
-/// Appends `Rows.stream_load`.
+/// Appends `Rows.stream_load`. `starts` has, for each partition, the offset from which the client gets every selected record.
+/// `has_older` says that there may be selected records before those offsets.
 pub fn write_stream_load(starts: impl Iterator<Item = u64>, has_older: bool, body: &mut Vec<u8>) {
     let mut load = FieldWriter::new().number(2, has_older.into()).as_slice().to_vec();
     starts.for_each(|start| load.extend_from_slice(FieldWriter::new().number_always(1, start).as_slice()));
     write_bytes(16, &load, body);
 }
 
-/// Returns `Rows.compressed` for a body.
+/// Returns a replacement for `body`: the field `Rows.compressed`, which holds a gzipped `ServerMessage` with only that body.
 #[must_use]
 pub fn compress_rows(body: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::new(GZIP_LEVEL));
@@ -118,6 +136,7 @@ pub fn encode_rows_head(head: &RowsHead, body_size: usize) -> Vec<u8> {
     [start.as_slice(), fields.as_slice(), &head.checkpoint].concat()
 }
 
+/// Encodes a `ServerMessage` with a Heartbeat, which has the node's clock and the time until the next heartbeat.
 #[must_use]
 pub fn encode_heartbeat(now_ms: u64, interval_ms: u64) -> Vec<u8> {
     let mut message = Vec::new();

@@ -1,9 +1,12 @@
 //! The latest-offset map: the offset of each key's latest record, in the memory of a partition's leader (docs/internals/keys.md).
 //!
-//! A conditional write must be decided as it is appended. The key index cannot do that, because it lags and runs on other
-//! threads. This map is updated by every append, on the thread that assigns offsets. It is neither stored nor replicated, and it
-//! may lack any key. For such a key, it still knows an offset from which the key has no record, so a reader need only search
-//! below that.
+//! A *conditional write* is a compare-and-set: its record is appended only if its key has not changed (`KeyCondition`). That must
+//! be decided as it is appended. The *key index*, the files that list where each key's records are, cannot do that, because it
+//! lags and runs on other threads. This map is updated by every append, on the thread that assigns offsets. The append path calls
+//! `add` and `meets`, and reads by key call `get` and `learn` through `storage/store/keys.rs`.
+//!
+//! The map is neither stored nor replicated, and it may lack any key. For such a key, it still knows an offset from which the key
+//! has no record, so a reader need only search below that.
 //!
 //! Say the map starts when the log ends at 100, and key `a` is then written at 104. It answers "at 104" for `a`, and "below 100"
 //! for `b`. A reader finds `b` at 37, and reports that with `learn`. If `b` had been written meanwhile, the map would ignore
@@ -21,22 +24,25 @@ use crate::protocol::records::scan::{DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX};
 use crate::storage::types::{BatchOffsets, Offset};
 use std::collections::HashMap;
 
-/// More keyed records than fit in an uncompressed MiB. A larger batch could take hundreds of MiB of entries.
+/// The most records of one batch that are entered, which is more than fit in an uncompressed MiB if they have keys. A larger
+/// batch could take hundreds of MiB of entries, so the map forgets all keys instead and starts again after that batch.
 const RECORDS_MAX: i32 = 1 << 17;
 /// The memory of an entry apart from its key.
 const ENTRY_SIZE: usize = 96;
-/// The map is dropped after this long without a lookup, so that plain writes stop paying for it.
+/// The map is dropped after this long without a lookup, so that unconditional writes stop paying for its upkeep.
 const IDLE_MS_MAX: u64 = 600_000;
 
+/// What the map knows about a key's latest record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Latest {
-    /// The record is not transactional, or has committed. It may still be above the high watermark.
+    /// The latest record is at `offset`. It is not transactional, or has committed. It may still be above the high watermark.
     At { offset: Offset, is_tombstone: bool },
     /// The key has no record from this offset on.
     Below(Offset),
 }
 
 impl Latest {
+    /// The offset from which the key has no record.
     #[must_use]
     pub fn end(self) -> Offset {
         match self {
@@ -46,10 +52,13 @@ impl Latest {
     }
 }
 
-/// Neither kind of condition can become true again once the key has changed, so a late copy of a write is harmless.
+/// What a conditional write requires of its key. Neither condition can become true again once the key has changed, so a duplicate
+/// of a write that arrives late is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyCondition {
+    /// The key's latest record is at exactly this offset, and has not been deleted by retention.
     LatestAt(Offset),
+    /// The key has no record at or above this offset.
     UnchangedFrom(Offset),
 }
 
@@ -62,6 +71,7 @@ pub struct LatestOffsets {
     young_from: Offset,
     /// The bytes added to the young generation since `take_added_size`.
     added_size: usize,
+    /// The time of the last lookup.
     asked_ms: u64,
 }
 
@@ -79,7 +89,8 @@ impl LatestOffsets {
         self.young.get(key).copied().unwrap_or(Latest::Below(self.known_from))
     }
 
-    /// Whether the only record of the batch is known to meet the condition. `log` has the offsets of the partition's records.
+    /// Whether the batch has exactly one record, and its key is known to meet the condition. `log` is the range from the
+    /// partition's log start to its log end.
     pub fn meets(&mut self, batch: &[u8], condition: KeyCondition, log: std::ops::Range<Offset>, now_ms: u64) -> bool {
         let Ok(records) = Records::open(batch, INLINE_SIZE_MAX) else { return false };
         let Some(Ok(record)) = records.iter().next().filter(|_| records.header().records_count == 1) else { return false };
@@ -90,7 +101,8 @@ impl LatestOffsets {
         }
     }
 
-    /// Stores what a reader has found in the committed records below `read_until`, unless the key may have a later record.
+    /// Stores what a reader has found by searching the committed records below `read_until`. The result is ignored if the map
+    /// already knows the key's offset, or if the key may have a record at or above `read_until`.
     pub fn learn(&mut self, key: &[u8], found: Latest, read_until: Offset, now_ms: u64) {
         if matches!(self.get(key, now_ms), Latest::Below(end) if end <= read_until) {
             self.set(key, found);

@@ -1,10 +1,16 @@
-//! `Op::DirectWrite` through io_uring (decision 0023).
+//! Carries out `Op::DirectWrite`, a write that bypasses the page cache with `O_DIRECT`, through io_uring (decision 0023).
+//! `UringIo` calls `start_direct_write` when such an operation is submitted, and `on_copied` and `on_part_written` as its steps
+//! complete.
+//!
+//! `O_DIRECT` needs aligned memory, and the caller's slices are not aligned. They are therefore copied into a *bounce buffer*: 2
+//! MiB of aligned memory, which writes share in 32 units of 64 KiB. The consecutive units that one write holds are a *part*. A
+//! write of 100 KiB takes a part of two units. A write of 5 MiB is done as parts of 2, 2 and 1 MiB, one after the other.
 //!
 //! ```text
 //!   take part of a bounce buffer ─► a worker thread copies the slices into it ─► one write entry ─► give the part back
 //! ```
-//! The copy runs on another thread so that it delays no acknowledgement. A write that is larger than a buffer repeats these
-//! steps. Buffers are allocated on demand and kept, so the submitter's limit on bytes in flight is what bounds their number.
+//! The copy runs on another thread, so that the submitting thread can go on acknowledging requests meanwhile. Buffers are
+//! allocated on demand and never freed, so only the submitter's limit on bytes in flight bounds their number.
 
 use super::in_flight::{InFlight, Retained, Stage};
 use super::ring::Ring;
@@ -29,19 +35,22 @@ struct BounceBuffer {
     memory: AlignedBuffer,
     /// One bit for each unit that a write is using.
     used: u32,
-    /// The kernel keeps its pages pinned, under the buffer's index, instead of pinning them for each write.
+    /// Whether the buffer is registered with io_uring, under its index in `BounceBuffers`. The kernel then keeps its pages
+    /// pinned, instead of pinning them for each write.
     is_registered: bool,
 }
 
 /// Consecutive units of one buffer.
 struct Part {
     buffer: usize,
+    /// The bits of `BounceBuffer::used` that this part holds.
     units: u32,
     memory: SharedSlice,
 }
 
 impl BounceBuffers {
-    /// Takes the first gap that is large enough, so that a light load keeps reusing the same warm memory.
+    /// Reserves `size` bytes in the first run of free units that is long enough, or else in a new buffer. Taking the first makes
+    /// a light load reuse the same memory, which is likely to be in the CPU's cache.
     fn take(&mut self, ring: &mut Ring, size: usize) -> Part {
         let count = size.div_ceil(UNIT_SIZE).max(1) as u32;
         let mask = u32::MAX >> (u32::BITS - count);
@@ -78,9 +87,10 @@ pub(super) struct DirectWrite {
 /// What remains of a direct write.
 struct Rest {
     descriptor: RawFd,
+    /// The position in the file at which the whole write starts.
     start: u64,
     written: u64,
-    /// The bytes that no part holds yet.
+    /// The bytes that have not been handed to a copy yet.
     slices: VecDeque<SharedSlice>,
 }
 
@@ -111,6 +121,8 @@ impl UringIo {
         self.stage_job(index.into(), file, call);
     }
 
+    /// Submits the write of a part that the worker thread has filled. `OFF_THREAD` makes a kernel worker start it, because the
+    /// file system may block even a direct write.
     pub(super) fn on_copied(&mut self, index: u32) {
         let Stage::Direct(DirectWrite { rest, part }) = &self.operations.get_mut(index).stage else {
             unreachable!("only a direct write has a copy")
@@ -121,7 +133,7 @@ impl UringIo {
             true => opcode::WriteFixed::new(file, pointer, size, part.buffer as u16).offset(position).build(),
             false => opcode::Write::new(file, pointer, size).offset(position).build(),
         };
-        // SAFETY: the table holds the part until completion.
+        // SAFETY: `self.operations` holds the part, and so keeps its memory valid, until the write completes.
         unsafe { self.ring.stage(entry.flags(OFF_THREAD).user_data(index.into())) };
         self.ring.flush_newest();
     }

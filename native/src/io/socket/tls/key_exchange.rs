@@ -1,12 +1,17 @@
-//! The key exchange groups, chosen so that a client's first key share is accepted (decision 0080).
+//! The key exchange groups of the node's TLS connections, chosen to save a round trip in the handshake (decision 0080).
+//! `credentials.rs` installs `GROUPS` and `NotingResolver` in the rustls configuration.
+//!
+//! A TLS 1.3 client lists the groups that it supports, but sends a *key share*, its public key, for only one or two of them.
 //!
 //! rustls picks the strongest group that both sides support. If the client has sent no key share for it, that costs a
 //! HelloRetryRequest and a round trip. There are two such cases:
 //!
-//! - Browsers send a share for X25519MLKEM768, which ring lacks. `Hybrid` composes it from ring's X25519 and the `ml-kem` crate,
-//!   as draft-ietf-tls-ecdhe-mlkem specifies: in both key shares and in the secret, the ML-KEM part comes first.
+//! - Browsers send a share for the post-quantum group X25519MLKEM768, which the `ring` crypto library lacks. `Hybrid` composes it
+//!   from ring's X25519 and the `ml-kem` crate, as draft-ietf-tls-ecdhe-mlkem specifies: in both key shares and in the secret,
+//!   the ML-KEM part comes first.
 //! - rustls ranks P-384 above X25519 and P-256, and most clients list it without sending a share. `P384IfPreferred` is therefore
-//!   usable only if the client lists it before those two.
+//!   usable only if the client lists it before those two. A client that lists X25519 and then P-384 gets X25519. One that lists
+//!   only P-384 still gets P-384.
 
 use ml_kem::{Decapsulate, DecapsulationKey768, EncapsulationKey768, KeyExport, TryKeyInit};
 use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
@@ -23,12 +28,12 @@ const X25519_SHARE_SIZE: usize = 32;
 const INVALID_SHARE: Error = Error::PeerMisbehaved(PeerMisbehaved::InvalidKeyShare);
 
 thread_local! {
-    /// Describes the ClientHello that this thread is processing. rustls shows it only to the certificate resolver, which it calls
-    /// just before it chooses the group.
+    /// Whether the ClientHello that this thread is processing lists P-384 before X25519 and P-256. rustls does not show the hello
+    /// to a group. It shows it only to the certificate resolver, which it calls just before it chooses the group.
     static PREFERS_P384: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Resolves to the node's certificate, and notes the client's preference.
+/// Wraps the resolver of the node's certificate, only to see each ClientHello and set `PREFERS_P384`.
 #[derive(Debug)]
 pub(super) struct NotingResolver(pub Arc<dyn ResolvesServerCert>);
 
@@ -41,6 +46,7 @@ impl ResolvesServerCert for NotingResolver {
     }
 }
 
+/// P-384, which declares itself unusable unless the current client prefers it.
 #[derive(Debug)]
 struct P384IfPreferred;
 
@@ -58,18 +64,19 @@ impl SupportedKxGroup for P384IfPreferred {
     }
 }
 
+/// The group X25519MLKEM768.
 #[derive(Debug)]
 struct Hybrid;
 
 impl SupportedKxGroup for Hybrid {
-    /// The client's side.
+    /// Starts an exchange as the client: generates both key pairs, and the share to send.
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
         let (key, x25519) = (DecapsulationKey768::from_seed(random()?.into()), X25519.start()?);
         let share = [&key.encapsulation_key().to_bytes()[..], x25519.pub_key()].concat();
         Ok(Box::new(Offer { key, x25519, share }))
     }
 
-    /// The server's side.
+    /// Answers a client's share as the server: returns the server's share and the shared secret.
     fn start_and_complete(&self, client_share: &[u8]) -> Result<CompletedKeyExchange, Error> {
         let (key, x25519_share) = client_share.split_last_chunk::<X25519_SHARE_SIZE>().ok_or(INVALID_SHARE)?;
         let key = EncapsulationKey768::new_from_slice(key).map_err(|_| INVALID_SHARE)?;

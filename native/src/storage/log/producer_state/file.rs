@@ -1,12 +1,24 @@
-//! The file that holds a partition's idle producers, so that a checkpoint costs only what has changed (durability.md rule 57).
+//! The *file of producers*, which holds the state of a partition's idle idempotent producers (durability.md rule 57).
 //!
-//! A snapshot (`snapshot.rs`) refers to a prefix of this file, and lists only the producers that differ from it. Once enough of
-//! those are idle, the partition's next sync *spills* them: it appends them as one chunk. When most of the file is outdated, the
-//! spill writes all producers to the other of the two names, `producers.a` and `producers.b`, instead.
+//! The *checkpoint*, the file from which recovery starts, has a *snapshot* of each partition's producer state (`snapshot.rs`). If
+//! that listed every producer, each checkpoint would write thousands of unchanged entries again. With this file, a checkpoint
+//! costs only what has changed. There are two copies of the checkpoint, written alternately, and recovery may use either.
+//!
+//! A snapshot refers to a *prefix* of this file, by its size and checksum. It lists only the *unsaved* producers: those that may
+//! differ from that prefix. Once enough of them are idle, the partition's next sync *spills* them: it appends their entries as
+//! one chunk. When most of the file is outdated, the spill instead writes all producers to a new file, under the other of the two
+//! names `producers.a` and `producers.b`. Recovery and truncation read the file with `read_saved`.
+//!
+//! Say the snapshot refers to the first 4,096 bytes of `producers.a`, and lists 8 idle producers. A spill writes those at
+//! position 4,096. The next snapshot refers to 8,192 bytes and lists none. After a crash in between, the old snapshot is still
+//! right, because it ignores everything after its prefix.
 //!
 //! ```text
 //!   chunk:   size u32 · entries, as in a snapshot · zeros up to a multiple of 4096 bytes
 //! ```
+//!
+//! Invariants:
+//!
 //! 1. The entries of the prefix, followed by those of the snapshot, give the state. The last entry of each id counts.
 //! 2. A chunk and its file's name are durable before a snapshot refers to them.
 //! 3. No byte that either checkpoint copy refers to is written again, so a crash tears only chunks that nothing refers to.
@@ -25,7 +37,7 @@ const PAGE_SIZE: usize = 4096;
 /// The prefix of a file that a snapshot refers to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ProducerFile {
-    /// Which of the two names it has.
+    /// True for `producers.b`, and false for `producers.a`.
     pub(super) is_second: bool,
     pub(super) size: u32,
     pub(super) checksum: u32,
@@ -68,10 +80,11 @@ pub async fn read_saved(files: &Files, directory: &Path, snapshot: &[u8]) -> IoR
     }
 }
 
-/// A chunk to write.
+/// A planned spill: one chunk, and where to write it.
 pub struct ProducerSpill {
     /// The prefix that ends with the chunk.
     pub(super) file: ProducerFile,
+    /// Where the chunk starts in the file. At 0, the spill begins a new file.
     pub(super) position: u32,
     entries: Vec<u8>,
 }
@@ -112,8 +125,11 @@ impl ProducerSpill {
 }
 
 impl ProducerState {
-    /// Whether a spill is possible, and at least `count` unsaved producers are removed or have only committed batches below
-    /// `offset`. `may_start_file` says that no checkpoint copy refers to a file other than the current one.
+    /// Whether a spill is possible, and at least `count` unsaved producers are idle. A producer is idle if it has been removed,
+    /// or if all its batches are committed and below `offset`.
+    ///
+    /// `may_start_file` is true if neither checkpoint copy refers to a file other than the current one. Only then may a new file
+    /// be written, because it replaces whatever has the other name.
     #[must_use]
     pub fn is_spill_due(&self, count: usize, offset: i64, may_start_file: bool) -> bool {
         let below = offset.min(self.history_start);
@@ -122,10 +138,11 @@ impl ProducerState {
         (self.file.is_some() || may_start_file) && idle.take(count).count() == count
     }
 
-    /// Plans to spill the changes of the snapshot that was just taken.
+    /// Plans to spill the unsaved producers of the snapshot that was just taken. `may_start_file` is as in `is_spill_due`.
     pub fn plan_spill(&mut self, may_start_file: bool) -> ProducerSpill {
         assert!(self.file.is_some() || may_start_file, "a checkpoint copy may refer to the file that would be replaced");
-        // A rewrite writes at most half as many bytes as it discards, which bounds its amortized cost.
+        // A new file is begun only when the old one is more than twice as large as all current entries. So a rewrite writes at
+        // most half as many bytes as it discards, which bounds its amortized cost.
         let size_max = 2 * self.producers.len() * SETTLED_ENTRY_SIZE_MAX + 4 * PAGE_SIZE;
         let (before, entries) = match self.file {
             Some(file) if file.size as usize <= size_max || !may_start_file => (file, self.encode_unsaved()),

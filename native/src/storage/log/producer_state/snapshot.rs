@@ -1,10 +1,28 @@
-//! The producer state at a recovery point, as a checkpoint record holds it.
+//! Encodes and decodes a partition's idempotent producer state, so that a restart need not read the whole log to recognize a
+//! resent batch. The state has each producer's latest batches, and the partition's transactions.
+//!
+//! A *snapshot* is that state for the log below one offset. The partition takes one at its *recovery point*, the offset up to
+//! which its segment files are synced. The snapshot is stored in the partition's record (`PartitionRecord`) in the *checkpoint*,
+//! the file from which recovery starts. Recovery decodes it, and then replays the batches after that offset.
+//!
+//! Checkpoints are frequent, and a partition may have thousands of idle producers. Those are therefore moved to a separate *file
+//! of producers* (`file.rs`), in a step called a *spill*. A snapshot says how many bytes of that file are valid, and has an
+//! *entry* only for each *unsaved* producer: one that may differ from the file. The entry of a producer that has been removed is
+//! a *tombstone*.
+//!
+//! Say the file has producers 1, 2 and 3. Since the spill, 2 has written again, 3 has expired and 4 has appeared. The snapshot
+//! has entries for 2 and 4, and a tombstone for 3. `decode` applies them on top of the file, which gives 1, the newer 2, and 4.
 //!
 //! ```text
-//!   snapshot:   envelope · end offset · transactions · prefix of the file (`file.rs`) · entries, ascending by id
-//!   entry:      producer id · count of batches · last write · flag · batches · coordinator epoch
+//!   snapshot:   envelope · end offset · transactions · file · entries, ascending by producer id
+//!   envelope:   magic, version, size and checksum (`protocol/records/sealed.rs`)
+//!   file:       0 if there is none, or else: 1 or 2 for its name · valid size · checksum of the valid bytes
+//!   entry:      producer id · count of batches · time of last write · `has_dropped_batches` · batches · coordinator epoch
+//!   batch:      producer epoch · base sequence · last offset delta · base offset · timestamp
 //!   tombstone:  producer id · 0
 //! ```
+//! An entry normally has at most five batches (`BATCHES_RETAINED`), as in Kafka. While batches are above the high watermark it
+//! may have more, up to `HISTORY_MAX`, so that a truncation can remove those and still leave the five before them.
 
 use super::file::ProducerFile;
 use super::table::{Batches, ProducerTable, Saved};
@@ -18,11 +36,13 @@ use std::collections::BTreeMap;
 
 pub(super) const MAGIC: [u8; 4] = *b"MRPS";
 pub(super) const VERSION: u16 = 3;
-/// The size of an entry with five batches.
+/// The size of an entry with five batches, which is the most that a producer has once all its batches are committed. An entry has
+/// 22 bytes of its own, and 26 for each batch.
 pub(super) const SETTLED_ENTRY_SIZE_MAX: usize = 22 + 26 * BATCHES_RETAINED;
 
 /// A snapshot whose entries are still encoded.
 pub struct Snapshot<'a> {
+    /// The snapshot describes the log below this offset.
     end_offset: i64,
     pub transactions: Transactions,
     pub(super) file: Option<ProducerFile>,
@@ -57,7 +77,8 @@ impl<'a> Snapshot<'a> {
         seal(MAGIC, VERSION, &body)
     }
 
-    /// Records that a spill has moved this snapshot's entries to the file. Returns whether it has started that file.
+    /// Records that a spill has moved this snapshot's entries to `file`. Returns true if the spill began a new file, and false if
+    /// it appended to the one that the snapshot already referred to.
     pub fn on_spilled(&mut self, file: ProducerFile) -> bool {
         self.entries = &[];
         self.file.replace(file).is_none_or(|old| old.is_second != file.is_second)
@@ -65,9 +86,10 @@ impl<'a> Snapshot<'a> {
 }
 
 impl ProducerState {
-    /// Encodes the state of the log below `offset`, without the producers that are in the file. `offset` must be the durable
-    /// offset: at least the one last passed to `append`, and at most the log end. Everything below it counts as durable
-    /// from now on.
+    /// Returns the encoded snapshot of the log below `offset`. It leaves out the producers whose state is already in the file.
+    ///
+    /// All batches below `offset` must be durable, and count as durable from now on. `offset` must be at least the durable offset
+    /// that was last passed to `append`, and at most the log end.
     #[must_use]
     pub fn snapshot(&mut self, offset: i64) -> Vec<u8> {
         assert!(
@@ -78,6 +100,8 @@ impl ProducerState {
         assert!(offset <= self.end_offset, "snapshot at {offset} is beyond the end offset {}", self.end_offset);
         self.durable_offset = offset;
         self.forget_ended_transactions();
+        // Shorten the producers that have more than five batches. The batches below `history_start` are committed, so no
+        // truncation will need the ones that they have displaced.
         let long =
             self.producers.unsaved().filter_map(|(id, producer)| (producer?.batches.len() > BATCHES_RETAINED).then_some(id));
         for id in long.collect::<Vec<i64>>() {
@@ -90,7 +114,8 @@ impl ProducerState {
         Snapshot { end_offset: offset, transactions, file: self.file, entries: &self.encode_unsaved() }.encode()
     }
 
-    /// The entries of the durable state that differ from the file.
+    /// Encodes an entry for each unsaved producer, with its durable batches only. A producer that was removed, or has no durable
+    /// batch, gets a tombstone if there is a file that might still list it.
     pub(super) fn encode_unsaved(&self) -> Vec<u8> {
         let mut entries = Vec::new();
         for (id, producer) in self.producers.unsaved() {
@@ -103,7 +128,7 @@ impl ProducerState {
         entries
     }
 
-    /// The entries of the whole durable state.
+    /// Encodes an entry for every producer that has a durable batch, for a spill that begins a new file.
     pub(super) fn encode_all(&self) -> Vec<u8> {
         let mut entries = Vec::new();
         let durable = self.producers.oldest_first().filter(|producer| producer.count_below(self.durable_offset) > 0);
@@ -111,7 +136,7 @@ impl ProducerState {
         entries
     }
 
-    /// The state at a record's recovery point.
+    /// Restores the state at the recovery point from a partition's checkpoint record. `saved` is as in `decode`.
     ///
     /// # Errors
     /// See `decode`.
@@ -122,8 +147,8 @@ impl ProducerState {
         Self::decode(&record.producers, saved, PRODUCERS_MAX)
     }
 
-    /// Decodes a snapshot, given the result of `file::read_saved`. If there are more than `count_max` producers because the limit
-    /// was lowered, the oldest are evicted.
+    /// Decodes the snapshot in `bytes`. `saved` has the entries of the file of producers, as `file::read_saved` returns them. If
+    /// there are more than `count_max` producers because the limit was lowered, the oldest are evicted.
     ///
     /// # Errors
     /// Fails on any input that `snapshot` could not have produced.
@@ -150,6 +175,8 @@ impl ProducerState {
         let rows: Vec<Producer> = producers.into_values().collect();
         check_offsets(&rows, end_offset)?;
         let mut state = Self { transactions, file, ..Self::new(end_offset, count_max) };
+        // Ended transactions and extra batches are in a snapshot only because a truncation may need them. The high watermark is
+        // not known yet, so none of them may be forgotten for now.
         if state.transactions.has_ended() || rows.iter().any(|producer| producer.batches.len() > BATCHES_RETAINED) {
             state.history_start = 0;
         }
@@ -159,7 +186,8 @@ impl ProducerState {
     }
 }
 
-/// Only the last entry of each id is checked, because a truncation leaves entries beyond the log end in the file.
+/// Checks that no two batches overlap, and that all are below `end_offset`. This runs on the merged result and not on each entry,
+/// because after a truncation the file still has replaced entries with batches beyond the log end.
 fn check_offsets(producers: &[Producer], end_offset: i64) -> Result<(), FormatError> {
     let batches = producers.iter().flat_map(|producer| producer.batches.iter());
     let mut claimed: Vec<(i64, i64)> = batches.map(|batch| (batch.base_offset, batch.last_offset())).collect();
@@ -191,7 +219,7 @@ fn encode_producer(body: &mut Vec<u8>, producer: &Producer, offset: i64) {
     body.extend_from_slice(&producer.coordinator_epoch.to_le_bytes());
 }
 
-/// Returns the id, and the producer unless the entry is a tombstone.
+/// Returns the id, and the producer unless the entry is a tombstone. `saved` says how the entry relates to the file.
 fn decode_entry(fields: &mut Fields<'_>, saved: Saved) -> Result<(i64, Option<Producer>), FormatError> {
     let (id, count) = (fields.i64()?, usize::from(fields.u8()?));
     if count == 0 {
@@ -209,7 +237,7 @@ fn decode_entry(fields: &mut Fields<'_>, saved: Saved) -> Result<(i64, Option<Pr
     if batches.windows(2).any(|pair| pair[0].last_offset() >= pair[1].base_offset) {
         return Err(FormatError::Invalid("offsets of a producer's batches"));
     }
-    // See `ProducerTable::begin_spill`.
+    // A producer with more than five batches stays unsaved, because `snapshot` shortens only unsaved producers.
     let saved = if saved == Saved::Current && count > BATCHES_RETAINED { Saved::Outdated } else { saved };
     Ok((
         id,

@@ -1,7 +1,16 @@
-//! The producers of one partition in memory, and which of them differ from the partition's file of producers (`file.rs`).
+//! The idempotent producers of one partition in memory, each with its latest batches. `ProducerState` looks them up by id to
+//! check sequence numbers, and by age to evict them.
 //!
 //! Most producers of an old partition have left, so the layout favours size: one array of 56-byte rows and two sorted indexes of
 //! 4-byte row numbers. A row holds a single batch itself. Only a producer with more batches has an allocation of its own.
+//!
+//! The table also tracks what must be stored. Idle producers are on disk in the partition's *file of producers* (`file.rs`), and
+//! a write to that file is a *spill*. A producer that may differ from the file is *unsaved*. Each checkpoint stores a *snapshot*
+//! of only the unsaved producers (`snapshot.rs`), in which a removed one is listed as a *tombstone*.
+//!
+//! A spill is asynchronous, and producers may write meanwhile. Say 7 and 8 are unsaved, and `begin_spill` marks both as spilled.
+//! Producer 8 then appends a batch, which clears its mark. Once the write is durable, `end_spill` takes only 7 off the list of
+//! unsaved producers.
 
 use super::{BATCHES_RETAINED, BatchMetadata, Producer};
 use std::collections::{BTreeMap, VecDeque};
@@ -63,7 +72,8 @@ impl Batches {
     }
 }
 
-/// How a row relates to the file. It spares an append the update of `ProducerTable::unsaved`.
+/// How a row relates to the file of producers. With this in the row, only a producer's first change after a spill has to update
+/// the map `ProducerTable::unsaved`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Saved {
     /// No file has the producer, so its removal needs no tombstone.
@@ -102,7 +112,7 @@ impl PartialEq for ProducerTable {
 impl Eq for ProducerTable {}
 
 impl ProducerTable {
-    /// `rows` must ascend by id. `removed` are the ids that the file may have and `rows` has not.
+    /// Builds the table from a decoded snapshot. `rows` must ascend by id. `removed` are the ids of the snapshot's tombstones.
     pub fn restored(rows: Vec<Producer>, removed: impl Iterator<Item = i64>) -> Self {
         let by_id: VecDeque<u32> = (0..rows.len() as u32).collect();
         let mut by_age = by_id.clone();
@@ -152,12 +162,12 @@ impl ProducerTable {
         self.row_of(id).map(|row| self.row(row))
     }
 
-    /// Ascending by last offset.
+    /// All producers, starting with the one whose last batch has the lowest offset.
     pub fn oldest_first(&self) -> impl DoubleEndedIterator<Item = &Producer> {
         self.by_age.iter().map(|row| self.row(*row))
     }
 
-    /// Ascending by id.
+    /// The producers whose ids are in the range, ascending by id.
     pub fn with_ids(&self, ids: RangeInclusive<i64>) -> impl ExactSizeIterator<Item = &Producer> {
         let from = self.by_id.partition_point(|row| self.row(*row).id < *ids.start());
         let to = self.by_id.partition_point(|row| self.row(*row).id <= *ids.end());
@@ -252,13 +262,14 @@ impl ProducerTable {
         }
     }
 
-    /// Records that a spill has the batches below `offset` of every unsaved producer. If it fails, nothing needs to be undone.
+    /// Records that a spill has started, which writes the batches below `offset` of every unsaved producer. The producers stay on
+    /// the unsaved list until `end_spill`, so nothing needs to be undone if the write fails.
     pub fn begin_spill(&mut self, offset: i64) {
         let mut unsaved = std::mem::take(&mut self.unsaved);
         for (id, is_spilled) in &mut unsaved {
             *is_spilled = self.row_of(*id).is_none_or(|row| {
                 let producer = &mut self.rows[row as usize];
-                // A longer history stays unsaved, so that a later snapshot shortens it.
+                // A producer with more than five batches stays unsaved, because a snapshot shortens only unsaved producers.
                 let is_final = producer.last_offset() < offset && producer.batches.len() <= BATCHES_RETAINED;
                 producer.saved = if is_final { Saved::Current } else { Saved::Outdated };
                 producer.batches.shrink_to(if is_final { 0 } else { usize::MAX });
@@ -268,7 +279,7 @@ impl ProducerTable {
         self.unsaved = unsaved;
     }
 
-    /// Records that the latest spill is part of the file.
+    /// Records that the latest spill is durable. The producers whose current state it has are no longer unsaved.
     pub fn end_spill(&mut self) {
         self.unsaved.retain(|_, is_spilled| !*is_spilled);
     }
