@@ -1,4 +1,8 @@
-//! Creates partitions.
+//! Creates partitions for `Store::create`. Each gets its *handle*, the number by which this store knows it, at once. A background
+//! task then creates the directories, and `created` reports the result. Appends that arrive meanwhile wait for it.
+//!
+//! A creation may have to wait for a *tombstone*: the renamed directory of a deleted replica of the same partition, which stays
+//! until no entry of the write-ahead journal refers to that replica.
 
 use super::Context;
 use crate::io::IoResult;
@@ -16,8 +20,8 @@ struct Creation {
     handles: Vec<u32>,
 }
 
-/// Creations that wait for the tombstone of an earlier replica of the same partition. Recovery drops the journal entries of a
-/// partition that has a tombstone, so it would drop those of the new replica too (rule 10).
+/// Creations that wait until the tombstone of an earlier replica is gone. Recovery drops the journal entries of a partition that
+/// has a tombstone, so it would drop those of the new replica too (durability.md rule 10).
 #[derive(Default)]
 pub struct Creations {
     waiting: Vec<Creation>,
@@ -28,7 +32,7 @@ impl Creations {
         self.waiting.is_empty()
     }
 
-    /// See `Store::create`.
+    /// Starts to create the partitions, and returns their handles. Each later gets an `Event::Done` or an `Event::OpFailed`.
     pub fn start(&mut self, cx: &mut Context<'_>, request_id: RequestId, wanted: &[(PartitionId, LogConfig)]) -> Vec<u32> {
         let mut handles = Vec::new();
         for (id, config) in wanted {
@@ -40,6 +44,8 @@ impl Creations {
         handles
     }
 
+    /// Starts the creations that no tombstone holds up any more. The others fail if the disk has failed, and otherwise keep
+    /// waiting.
     pub fn advance(&mut self, cx: &mut Context<'_>) {
         for creation in std::mem::take(&mut self.waiting) {
             let has_tombstone = |handle: &u32| cx.checkpointer.has_tombstone(&cx.partitions.id_of(*handle));
@@ -68,13 +74,15 @@ fn create_files(cx: &mut Context<'_>, Creation { request_id, handles }: Creation
     });
 }
 
+/// Handles the result of the background task: the partitions start to serve, or are removed again.
 pub fn created(cx: &mut Context<'_>, request_id: RequestId, partitions: &[u32], result: IoResult<()>) {
     for handle in partitions {
         match result {
             Ok(()) => {
                 let state = cx.partitions.live(*handle);
                 state.change_phase(Transition::Arrived);
-                // See `Store::set_role`. No checkpoint could record the partition until now.
+                // A checkpoint must record that the partition has other replicas (durability.md rule 50). None could do so while
+                // the partition was being created.
                 if state.replica().is_replicated() {
                     cx.checkpointer.request();
                 }

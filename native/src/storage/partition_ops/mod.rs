@@ -1,12 +1,17 @@
-//! Partition operations: truncation, log start change, durability change, reset, creation and deletion. An operation's
-//! journal entry is durable before any file changes and before its result is reported (durability.md rule 5).
+//! Carries out the operations that change a partition other than by appending: truncation, log start change, durability change,
+//! reset (emptying the log), creation, deletion and release to another thread. A partition has one at a time.
+//!
+//! Most must survive a crash halfway. So an operation first writes an *entry* to the store's write-ahead *journal*, from which
+//! recovery can repeat it. That entry is durable before any file changes and before the result is reported (rule 5). Numbered
+//! rules are those of docs/internals/durability.md. To *keep* dropped records is to save a copy of those that may have been
+//! acknowledged (`keeping.rs`). A `handle` is a partition's number in this store.
 //!
 //! ```text
 //!   pause appends ─► drain: all appended data is durable and written ─► [keep dropped records] ─► prepare
 //!     ─► entry durable ─► change files ─► [done entry] ─► resume
 //! ```
-//! A truncation or reset has the second entry for two reasons. Appends to a `buffered` partition are not journaled, so a replay
-//! that repeated the truncation would remove them. And if the first entry is damaged, the second shows that the files have
+//! Only a truncation or reset has the done entry, for two reasons. Appends to a `buffered` partition are not journaled, so a
+//! replay that repeated the truncation would remove them. And if the first entry is damaged, the second shows that the files have
 //! changed.
 
 pub mod create;

@@ -1,4 +1,9 @@
-//! Applies the decisions of `storage/log/retention.rs`: advances log start offsets and deletes the segments below them.
+//! Carries out retention for the partitions of one store. `storage/log/retention.rs` decides what has expired.
+//!
+//! Records are removed in two steps. First a `PartitionOp::LogStart` advances the log start offset, which hides them from
+//! clients. A leader does that in `apply_retention`, and its followers copy it in `follow_log_starts`. Then the segments that lie
+//! wholly below the log start are deleted. That may have to wait, because a reader may be using a segment, or a *checkpoint* (the
+//! saved state from which recovery starts) may still refer to it. A `handle` is a partition's number in this store.
 
 use super::{Context, NO_REQUEST_ID, PartitionOp, PartitionOps};
 use crate::storage::cleaning::unlink;
@@ -7,7 +12,8 @@ use crate::storage::log::partition::Partition;
 use crate::storage::log::retention::{deletable_count, expired_start};
 use crate::storage::types::Offset;
 
-/// See `Store::apply_retention`.
+/// Expires idle producers, and advances the log start of the led partitions that have expired records. Returns how many
+/// partitions have such records.
 pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
     let now = cx.env.now;
     if let Some(wall_ms) = cx.env.expiry_ms() {
@@ -18,7 +24,8 @@ pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
         .partitions
         .handles()
         .filter_map(|handle| {
-            // Without a role the settings may be uncommitted ones, and a follower takes its log start from its leader.
+            // Only a leader decides. A follower takes its log start from its leader, and a replica that has no role yet may have
+            // retention settings that the cluster has not committed.
             let state = cx.partitions.get(handle).filter(|state| state.replica().is_leader())?;
             let start = expired_start(state, cx.env.expiry_ms(), now.monotonic_ms)?;
             Some((handle, start.min(state.high_watermark()))).filter(|(_, start)| *start > state.log_start())
@@ -56,7 +63,7 @@ pub fn remove_all_old_segments(cx: &mut Context<'_>, ops: &PartitionOps) {
     }
 }
 
-/// Unlinks whole segments below the log start that no checkpoint needs and no reader is using (rules 7, 18).
+/// Unlinks the segments below the log start that no checkpoint needs and no reader is using (durability.md rules 7 and 18).
 pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32) {
     if cx.env.offline.is_some() || ops.is_running(handle) || cx.checkpointer.is_syncing(handle) {
         return;
@@ -67,6 +74,8 @@ pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32
     let mut keys: Vec<FileKey> = deletable.map(|segment| FileKey::of(handle, segment)).collect();
     let is_free = |key: &&FileKey| !cx.segments.is_in_use(**key) && !cx.reads.has_leased_region(**key);
     let free = keys.iter().take_while(is_free).count();
+    // A *region* is a range of a segment that a connection sends with `sendfile`. Ask for those of the remaining segments back,
+    // so that a later call can delete them.
     for key in keys.drain(free..) {
         cx.reads.recall_regions(cx.env, handle, Some(key));
     }

@@ -1,7 +1,10 @@
-//! Prepares a truncation: finds the batch boundary at or below an offset, and the producer state there.
+//! Prepares the truncation of a follower's log, in a background task that changes nothing. It *locates* the batch boundary at or
+//! below an offset, and works out the idempotent producer state there. `mod.rs` then journals the truncation and cuts the files.
+//! Batches are never split: if one has offsets 40 to 49, a truncation to 45 ends the log at 40.
 //!
-//! Only the segment that contains the offset is read, from the nearest index entry on. The producer state comes from its own
-//! history. The whole log is read only if the truncation goes beyond that history, as after an unclean election.
+//! Only the segment that contains the offset is read, from the nearest index entry on. The producer state normally needs no
+//! reading, because it remembers each producer's batches above the high watermark, and can drop them. The log is replayed only if
+//! the truncation goes further back than that, as after an unclean election.
 
 use super::{Context, OpTaskResult, spawn_op_task};
 use crate::io::disk::task::Files;
@@ -61,7 +64,7 @@ struct ProducerScan {
     wall_ms: i64,
 }
 
-/// Starts the task that locates a truncation. The partition must be drained.
+/// Starts the task that locates a truncation. The partition must be *drained*: all its appended batches are durable and written.
 pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     let state = cx.partitions.live(handle);
     let target = Target { to, log_start: state.log_start() };

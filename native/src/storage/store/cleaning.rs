@@ -1,4 +1,9 @@
-//! The store's API for log compaction. `storage/cleaning` holds the rules.
+//! The API for log compaction, here called *cleaning*, of the *store*: the storage engine of one thread's partitions.
+//! `storage/cleaning` holds the rules. A `partition` argument is the partition's number in this store.
+//!
+//! The caller picks a partition from `dirty_logs`, and gets a *plan* from `plan_cleaning`. The *cleaner* then makes a *pass* on
+//! another thread: it reads the plan's closed segments, and writes new ones without the replaced records. `swap_cleaned` puts
+//! those in place of the old ones. Each pass's files have a new *generation* number, so old and new files can exist side by side.
 
 use super::Store;
 use crate::storage::cleaning::{self, CleaningPlan, CleaningResult, CompactionConfig, DirtyLog};
@@ -20,8 +25,9 @@ impl Store {
         Ok(())
     }
 
-    /// Describes every compacted partition that has a role. Call it periodically, and tick afterwards: it also closes active
-    /// segments that are too old, and requests the checkpoint that makes closed segments cleanable.
+    /// Describes every compacted partition that is a leader or a follower. Call it periodically, and call `Store::tick`
+    /// afterwards: it also closes active segments that are too old, and requests the checkpoint without which closed segments
+    /// cannot be cleaned.
     pub fn dirty_logs(&mut self) -> Vec<DirtyLog> {
         self.with_ops(|_, cx| cleaning::dirty_logs(cx))
     }
@@ -42,8 +48,9 @@ impl Store {
         self.with_ops(|_, cx| cleaning::discard(cx, partition, plan));
     }
 
-    /// Like `read`, for a response that has started and needs the bytes that it began with (rule 18). It fails as out of range
-    /// once the files of that generation are deleted.
+    /// Like `read`, but from the files of the given generation, even if a swap has replaced them. A response that is partly sent
+    /// needs this, because it must continue with the same bytes (durability.md rule 18). It fails as out of range once those
+    /// files are deleted.
     pub fn reread(
         &mut self,
         partition: u32,

@@ -1,4 +1,15 @@
-//! The store's public API. Each method hands its request to the part that does the work; `tick.rs` drives the parts.
+//! The public API of the *store*, the storage engine of one *shard*: one thread's share of the node's partitions. Each method
+//! hands its request to the part that does the work. The caller then runs `tick` (`tick.rs`), one bounded round of work, and
+//! takes the results as `Event`s that carry its request ids. A `partition` argument is a *handle*, the partition's number in this
+//! store.
+//!
+//! Producers' batches arrive in *rings*, circular buffers in shared memory, where the newest also stay for consumers to read. A
+//! batch becomes durable in the shard's write-ahead *journal*, and is written to its segment file later. A *checkpoint* syncs the
+//! segments, so that the journal's space can be reused. A *region* is a range of a segment that a connection sends with
+//! `sendfile`, under a *lease* that keeps the file from being closed or truncated.
+//!
+//! A partition can move to another shard of the node: the old store *releases* it, and the new one *adopts* it. Numbered rules
+//! are those of docs/internals/durability.md.
 
 mod cleaning;
 mod keys;
@@ -382,7 +393,7 @@ impl Store {
         self.handovers.forget(&self.env, &mut self.checkpointer, request_id, id);
     }
 
-    /// Completes a move. No other shard's checkpoint lists the partition any more.
+    /// Completes a partition's move to this shard. Call it once no other shard's checkpoint lists the partition any more.
     pub fn settle(&mut self, id: &PartitionId) {
         if let Some(handle) = self.handle(id) {
             self.partitions.live(handle).settle_move();

@@ -1,5 +1,9 @@
-//! The store's API for the scrub and for repair. `storage/repair` holds the rules. Every step ends with an outcome in
-//! `take_repair_notices`.
+//! The API for finding and repairing damaged segments of the *store*, the storage engine of one thread's partitions.
+//! `storage/repair` holds the rules, and ts/broker/repair decides when to take each step.
+//!
+//! The *scrub* reads all segments in the background with `check_segment`. A `ScrubCursor` is its position in a partition. If it
+//! finds damage, another replica reads the same batches with `copy_batches`, and the damaged one writes them with
+//! `patch_segment`. These three steps are asynchronous. Each ends with an outcome for its `request_id` in `take_repair_notices`.
 
 use super::Store;
 use crate::storage::repair::{self, RepairNotices, ScrubCursor};
@@ -28,7 +32,8 @@ impl Store {
         });
     }
 
-    /// Says whether a deletion of the partition would be the replacement of a damaged replica, which may have to keep its files.
+    /// Marks the partition as a damaged replica that is about to be deleted and copied again from its leader. Such a deletion
+    /// first saves the segment files if they may hold the only copy of acknowledged records (`partition_ops/keeping.rs`).
     pub fn set_being_replaced(&mut self, partition: u32, is_being_replaced: bool) {
         self.partitions.get_mut(partition).into_iter().for_each(|state| state.set_being_replaced(is_being_replaced));
     }

@@ -1,4 +1,10 @@
-//! The store's API for the controller's roles and for replication. `storage/replica` holds the rules.
+//! The API for replication of the *store*, the storage engine of one thread's partitions. Through it, the node applies the
+//! *roles* that the controller assigns (leader or follower), and `replication/` reads and appends batches and reports the
+//! followers' progress. The store derives the high watermark and the proposals to change the ISR from that; `storage/replica`
+//! holds the rules.
+//!
+//! A `partition` argument is a *handle*, the partition's number in this store. Numbered rules are those of
+//! docs/internals/durability.md.
 
 use super::Store;
 use crate::io::AlignedBuffer;
@@ -115,7 +121,7 @@ impl Store {
     }
 
     /// On a follower: appends the leader's batch that lies at `range` of the buffer. It is rejected unless the partition follows
-    /// in `leader_epoch` and its log ends at `expected_end` when the batch's turn comes, so a rejected batch never leaves a
+    /// in `leader_epoch` and its log ends at `expected_end` when the batch is processed, so a rejected batch never leaves a
     /// hole. Only a rejection produces an event.
     pub fn append_from_leader(
         &mut self,
@@ -156,7 +162,8 @@ impl Store {
         self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica_mut().on_held_by_all(leader_epoch, offset));
     }
 
-    /// See `Replica::allow_rebuild`.
+    /// On a follower: allows a reset that discards the whole log, so that it can be copied again after compaction has made it
+    /// inconsistent with the leader's. The two logs match below `matched_end`.
     pub fn allow_rebuild(&mut self, partition: u32, matched_end: Offset) {
         self.partitions.get_mut(partition).into_iter().for_each(|state| state.replica_mut().allow_rebuild(matched_end));
     }

@@ -1,5 +1,13 @@
-//! The store's event loop. It routes I/O completions to the parts, lets each part advance in a fixed order, and carries out
-//! the steps that involve several parts, such as going offline.
+//! The event loop of the *store*, the storage engine of one thread's partitions. A *tick* is one bounded round of work. It routes
+//! I/O completions to the store's parts, lets each part advance in a fixed order, and carries out the steps that involve several
+//! parts, such as going *offline*: rejecting all writes after a disk failure.
+//!
+//! A batch passes through several ticks. It is read from a *ring*, the shared memory into which connections copy batches. It
+//! becomes durable in the write-ahead *journal*, and can then be acknowledged. *Write-back* later writes it to its segment file,
+//! and a *checkpoint* syncs the segments and frees the journal. Two kinds of batches skip the journal. A *direct append* writes
+//! large amounts straight to the segment and syncs it. A batch of a `buffered` topic needs only to reach the page cache.
+//!
+//! Numbered rules are those of docs/internals/durability.md.
 
 use super::Store;
 use crate::io::{Completion, FileId, IoError, IoResult, Token};

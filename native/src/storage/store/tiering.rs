@@ -1,4 +1,6 @@
-//! The store's API for tiered storage. The store keeps only the local log; ts/services/tiering decides when its start advances.
+//! The API for tiered storage of the *store*, the storage engine of one thread's partitions. With tiered storage, a partition's
+//! older records are in an object store's bucket, and only the newer ones are on disk. The store manages only that local log.
+//! ts/services/tiering decides when its start advances. A `partition` argument is the partition's number in this store.
 
 use super::Store;
 use crate::storage::log::config::LogConfig;

@@ -1,4 +1,10 @@
-//! The store's API for transactions. Markers and transactional batches are appended like any other batch.
+//! The API for Kafka transactions of the *store*, the storage engine of one thread's partitions. Commit and abort markers and
+//! transactional batches are appended like any other batch, so this file has only verification and `read_committed` reads.
+//!
+//! *Verification* (KIP-890) keeps a late batch from opening a transaction that no coordinator will ever end. Before a producer's
+//! first batch of a transaction, the leader asks the coordinator whether the transaction includes the partition. A marker may end
+//! the transaction while the answer is on its way. So `begin_verification` returns a *guard*, a number that such a marker makes
+//! void. A `producer` argument is a producer id and epoch.
 
 use super::Store;
 use crate::storage::append::transaction_rules::begin_verification;
@@ -27,8 +33,8 @@ impl Store {
         begin_verification(&mut self.env, state, producer, base_sequence)
     }
 
-    /// Lets the producer open a transaction in the partition. Returns false if the guard is void, or if the coordinator that
-    /// confirmed has been replaced: it does not know that its successor has ended the transaction.
+    /// Lets the producer open a transaction in the partition. Returns false if the guard is void. It also returns false if a
+    /// newer coordinator has written a marker for the producer, because the old one may not know that the transaction has ended.
     pub fn confirm_verification(&mut self, partition: u32, producer: (i64, i16), guard: u64, coordinator_epoch: i32) -> bool {
         let Some(state) = self.partitions.get_mut(partition) else { return false };
         let is_deposed = state.producers().get(producer.0).is_some_and(|known| coordinator_epoch < known.coordinator_epoch);
