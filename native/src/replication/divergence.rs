@@ -1,4 +1,13 @@
-//! Decides how a follower's log continues into the leader's, from the two epoch histories. This module does no I/O.
+//! Decides what a follower must do with its log before the leader can send it batches. The leader calls `continuation` when a
+//! follower asks to copy a partition with an `Open` message. This module does no I/O.
+//!
+//! After a failover, a follower may hold records that the new leader never had. As in Kafka, that is found by comparing the two
+//! *epoch histories*, which list the offset at which each leader epoch starts. Say the leader has epoch 1 from offset 0 and epoch
+//! 3 from 7. The follower has epoch 1 from 0 and epoch 2 from 4, and ends at 9. They share only epoch 1, which the follower has
+//! up to 4. So the follower must truncate to 4.
+//!
+//! Compaction adds a case. Say a follower ends at 6 and has a value of key `a`. The tombstone of `a` was at 6, and the leader has
+//! removed it. If the follower just continued, it would keep `a` for ever. So it must *rebuild*: empty its log and copy it again.
 
 use super::frame::Open;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -9,7 +18,7 @@ pub struct LeaderLog<'a> {
     pub log_start: Offset,
     /// Includes batches that are not durable yet, because followers are sent those too.
     pub log_end: Offset,
-    /// Tombstones and markers may be missing below this offset.
+    /// Compaction may have removed tombstones and transaction markers below this offset.
     pub purged_below: Offset,
     /// Whether this leader has kept the tombstones and markers that the follower's log still needs.
     pub has_counted_follower: bool,
@@ -21,9 +30,10 @@ pub enum Continuation {
     Stream,
     /// The logs match only below this offset.
     Truncate(Offset),
-    /// The follower has nothing that the leader's log continues. It starts again with the batch that contains this offset.
+    /// The leader's log does not continue the follower's. The follower empties its log, and starts again with the batch that
+    /// contains this offset.
     Reset(Offset),
-    /// A reset of a follower whose records may have been deleted or aborted by batches that the leader no longer has.
+    /// Like `Reset`, but because the follower has missed tombstones or abort markers that the leader no longer has.
     Rebuild(Offset),
 }
 
@@ -46,9 +56,11 @@ pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
     }
 }
 
-/// A follower may have applied a log start that the new leader never learned. It keeps that start. Otherwise an in-sync
-/// replica would go back below the high watermark, and would reuse those offsets if it were elected next. After an unclean
-/// election the offsets below that start may hold new records, which the follower needs.
+/// The offset at which an emptied follower starts again. That is normally the later of the two log starts.
+///
+/// The follower's may be later, if the previous leader advanced it and the new one never learned that. The follower keeps it.
+/// Otherwise an in-sync replica would go back below the high watermark, and would reuse those offsets if it were elected next.
+/// After an unclean election, however, the offsets below that start may hold new records, which the follower needs.
 fn restart_offset(leader: &LeaderLog<'_>, follower: &Open) -> Offset {
     if follower.predates_unclean_election || follower.log_start > leader.log_end {
         leader.log_start

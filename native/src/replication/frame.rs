@@ -1,4 +1,7 @@
-//! The frames that a leader and a follower exchange over a link. All integers are little-endian.
+//! Encodes and decodes the *frames*, or messages, of the replication protocol (docs/internals/replication.md). A leader and a
+//! follower exchange them over a *link*, a TCP connection. A *session* copies one partition over a link in one leader epoch.
+//! *Credit* is the total of batch bytes that the leader may send on the link. *Held by all* is the offset below which every
+//! replica is known to have the log. All integers are little-endian.
 //!
 //! ```text
 //!  every frame   0 size u32, of the whole frame │ 4 version u8 │ 5 kind u8 │ 6 flags u16 │ 8 body

@@ -1,4 +1,12 @@
-//! Cuts a link's incoming bytes into frames, without moving them where possible.
+//! Cuts the bytes that arrive on a replication *link* (a TCP connection between a follower and a leader) into *frames*, the
+//! protocol's messages. The link calls `begin`, receives into the `Target`, and calls `finish`.
+//!
+//! The follower appends batches from where they were received, so each frame must be contiguous, and should not be copied. Bytes
+//! are received into large *chunks* (`receive_memory.rs`). To *claim* a chunk up to a position keeps later receives, also those
+//! of other links, from overwriting it.
+//!
+//! Say a receive ends 100 KiB into a frame of 300 KiB. If the chunk has room, all 300 KiB are claimed, and the next receive
+//! continues in place. If not, the 100 KiB are *carried*: copied aside, and then to the start of the next receive's memory.
 
 use super::frame::{CONTROL_SIZE_MAX, Frame, FrameError, frame_size};
 use super::receive_memory::ReceiveMemory;
@@ -95,7 +103,8 @@ impl Inbox {
             }
         };
         let end = whole + incomplete_size;
-        // A small frame never stays in place, because a journal write may cover a small gap between two batches.
+        // A small incomplete frame never stays in place. A journal write may include a small gap between two batches, and a later
+        // receive must not change bytes that are being written.
         if incomplete_size > CONTROL_SIZE_MAX && end <= buffer.size() {
             memory.claim(&buffer, end);
             self.in_place = Some(Target { buffer: Rc::clone(&buffer), start: whole, filled, end });

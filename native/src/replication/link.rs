@@ -1,13 +1,15 @@
-//! One connection between a follower's shard and a leader's shard: its socket, its buffers and its liveness.
+//! A *link*: the TCP connection between a follower's shard and a leader's shard, with its socket, its buffers and its liveness. A
+//! *shard* is one thread's share of a node's partitions. Each link is looked at in a periodic *check*.
 //!
 //! A link that the network has cut must be closed and dialled again, because TCP alone retransmits for minutes. But a shard in a
 //! large cluster has a hundred links, most of them idle, and a heartbeat a second on each would keep its thread awake.
 //!
-//! So silence counts only after a link has sent something. The receiver responds with its own frames, or else with a `Heartbeat` at
-//! its next check. Say a leader sends a batch at 0.1 s, and checks every 0.5 s. If nothing has come back at 1.5 s, the link is
+//! So silence counts only after a link has sent something. The receiver responds with its own frames, or else with a `Heartbeat`
+//! at its next check. Say a leader sends a batch at 0.1 s, and checks every 0.5 s. If nothing has come back at 1.5 s, the link is
 //! *overdue*, and the control plane tests the path to that node. At 3 s the leader closes the link.
 //!
-//! The follower may never have seen that batch, or the close. It finds out when it sends a `Ping`, which idle links do in rotation.
+//! The follower may never have seen that batch, or the close. It finds out when it sends a `Ping`, which a shard does on its idle
+//! links in rotation.
 
 use super::frame::{Frame, FrameError, HEADER_SIZE};
 use super::inbox::{Frames, Inbox};
@@ -213,8 +215,8 @@ impl Link {
         Ok(())
     }
 
-    /// Confirms what has arrived, and fails if the peer has not confirmed what was sent. Call it once per heartbeat interval, after
-    /// polling the sockets.
+    /// Confirms what has arrived, and fails if the peer has not confirmed what was sent. Call it once per heartbeat interval,
+    /// after polling the sockets.
     pub fn check_liveness<S>(&mut self, cx: &mut Context<'_, S>, is_ping_due: bool) -> Result<(), LinkError> {
         let ReplicationSettings { heartbeat_ms, silence_ms, .. } = *cx.settings;
         self.expecting = match self.expecting {

@@ -1,5 +1,7 @@
-//! A link's outgoing bytes. Batches are sent from where the store holds them. What the socket does not accept is copied, so
-//! that a slow follower never pins the store's memory.
+//! The queue of bytes to send on one replication *link*, a TCP connection between a follower and a leader.
+//!
+//! Frame headers are encoded here, but batches are sent from the memory in which the storage engine holds them, without a copy.
+//! Only what the socket does not accept is copied, so that a slow follower never pins that memory.
 
 use super::frame::Frame;
 use crate::io::socket::{Send, SocketId, Sockets};

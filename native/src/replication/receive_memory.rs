@@ -1,7 +1,10 @@
-//! The memory that links receive into. The store appends batches where they arrived, so a follower never copies them.
+//! The memory into which a follower receives batches from its leaders. The *store*, its storage engine, appends them where they
+//! arrived, so they are never copied, and the memory stays in use until they are written to their segments.
 //!
-//! All links of a shard fill one chunk from front to back, so an idle link holds nothing. A full chunk is retired, and is
-//! reused once the store has dropped its last reference to it. When every chunk is in use, links stop reading.
+//! The memory is divided into *chunks*. All *links* (TCP connections to leaders) of a thread fill the same chunk from front to
+//! back, so an idle link holds nothing. A link *claims* the bytes that it has received, so that the next receive starts after
+//! them. A full chunk is *retired*, and is reused once the store has dropped its last reference to it. When every chunk is in
+//! use, links stop reading.
 
 use crate::io::AlignedBuffer;
 use crate::storage::types::Offset;

@@ -1,11 +1,16 @@
-//! What replication tells its owner: counters for metrics, notices for the operator's log, and forwarded batches.
+//! What one thread's replication code (the *replicator*) reports to its caller: counters for metrics, and notices for the
+//! operator's log.
+//!
+//! A *link* is a TCP connection between threads of two nodes, and a *session* copies one partition over it. Links also carry the
+//! appends and fetches that a node *forwards* to a leader for its WebSocket clients. Those belong to the *fast path*, the native
+//! code that serves clients, so the replicator only passes them on as `LinkEvent`s.
 
 use super::frame::{Append, Appended, Fetch, Fetched, Frame};
 use super::link::{LinkError, LinkId, Peer};
 use crate::storage::replica::NodeId;
 use crate::storage::types::{Offset, PartitionId};
 
-/// Further notices are dropped until the owner has taken these.
+/// Further notices are dropped until the caller has taken these.
 const NOTICES_MAX: usize = 256;
 
 /// Cumulative counters. Sizes count record batches only.
@@ -85,7 +90,8 @@ pub struct ForwardedFrames {
 #[derive(Default)]
 pub struct Report {
     pub link_events: Vec<(LinkId, LinkEvent)>,
-    /// A new high watermark waits for the next send, which may carry the result of a forwarded batch too.
+    /// A new high watermark has not been sent yet. It waits for the next send, which may also carry the result of a forwarded
+    /// batch.
     pub has_deferred_offsets: bool,
     pub counters: ReplicationCounters,
     pub notices: Vec<Notice>,

@@ -1,3 +1,9 @@
+//! The sizes and delays of replication, for one *shard*: one thread's share of the node's partitions.
+//!
+//! A *link* is a TCP connection from a follower's shard to a leader's shard, and a *session* copies one partition over a link.
+//! The leader pushes batches in messages called *frames*. The follower holds them in its *receive memory* until they are written
+//! to their segments.
+
 use super::frame::BATCHES_HEADER_SIZE;
 
 /// Sizes and delays of one shard's replication.

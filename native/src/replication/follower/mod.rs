@@ -1,4 +1,15 @@
-//! The follower's side of a shard: keeps a session open for every partition that another node leads.
+//! The follower's side of replication for one *shard*, one thread's share of the node's partitions. It copies every partition
+//! that another node leads into this shard's *store*, the storage engine, which knows each partition by a number, its *handle*.
+//!
+//! A *link* is a TCP connection to a leader's shard. A *session* copies one partition over a link in one leader epoch
+//! (`session.rs` has its states). The follower sends `Open` with its log end and epoch history. The leader then either tells it
+//! to truncate, or pushes batches, which the follower acknowledges once they are durable. A session is never changed: after a
+//! truncation, a failure, a new leader or new *terms* (such as being paused), the follower opens another one. It does so only
+//! when the log is *settled*: nothing is being appended or truncated.
+//!
+//! *Credit* bounds the memory: the follower tells each leader the total of batch bytes that it may send on the link. With a
+//! window of 8 MiB, once 20 MiB have become durable or were dropped, the leader may send up to 28 MiB. The limit is sent again
+//! when it has grown by more than a quarter of the window.
 
 mod session;
 
@@ -19,8 +30,8 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::rc::Rc;
 
-/// A failed truncation is repeated this much later than a failed append, because each attempt to keep its records may fill the
-/// disk for a moment.
+/// A failed truncation is retried after this many times the delay of a failed append. Each attempt may first save a copy of the
+/// records that it drops, which can fill the disk for a moment.
 const TRUNCATION_DELAY_FACTOR: u64 = 20;
 
 /// A link to one leader's shard.
@@ -36,7 +47,7 @@ struct LeaderLink {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WhenFull {
     Pause,
-    /// It copies unless it lacks more committed batches than fit in one frame.
+    /// The follower keeps copying, unless it lacks more committed batches than fit in one frame.
     KeepUp,
     CatchUp,
 }
@@ -51,7 +62,8 @@ pub struct Follower {
     /// The partition of each session that is open or has a truncation running.
     sessions: FxHashMap<SessionId, u32>,
     last_session: SessionId,
-    /// The last leader epoch in which each log led or was compared with the leader's. An empty log has no history to tell it.
+    /// The last leader epoch in which each log led or was compared with the leader's. This is kept here because an empty log has
+    /// no epoch history that would tell it.
     compared_epochs: FxHashMap<u32, i32>,
     /// The partitions in the states `Unsettled` and `Delayed`, the latter by due time.
     unsettled: BTreeSet<u32>,
@@ -60,7 +72,7 @@ pub struct Follower {
     /// The link that has received last.
     last_receiver: LinkId,
     is_paused: bool,
-    /// The store's flag, as of the last time that the sessions were compared with it.
+    /// Whether the store's disk was full when the sessions were last reviewed for pauses.
     is_disk_full: bool,
     /// The partitions that are not simply paused on a full disk.
     when_full: FxHashMap<PartitionId, WhenFull>,
@@ -507,8 +519,12 @@ impl Follower {
     }
 }
 
-/// An unclean election can undo records that compaction has relied on. The values that they superseded are gone here but not on
-/// the leader, so the whole log is copied again. After a clean election, any gap that is truncated was imported (rule 48).
+/// Chooses the operation for a leader's request to truncate to `to`. That is normally a truncation.
+///
+/// But an unclean election can undo records that compaction has relied on. Say key `a` was at 10 and 50, and this replica has
+/// compacted away 10. Truncating to 40 would leave it without `a`, while the leader still has 10. So the log is reset and copied
+/// again. After a clean election this is not needed, because any gap that is truncated was imported with the records, and not
+/// left by compaction here (durability.md rule 48).
 fn truncation_to(store: &mut Store, partition: u32, to: Offset) -> PartitionOp {
     let log = store.partition(partition);
     match log.filter(|log| log.replica().may_predate_unclean_election(log.epochs().latest().map(|latest| latest.leader_epoch))) {

@@ -1,4 +1,6 @@
-//! The follower's end of one partition's session.
+//! The follower's state for one partition that it copies. A *session* copies the partition in one leader epoch over a *link*, a
+//! TCP connection to the leader. It hands the received batches to the *store*, the storage engine, and acknowledges them once
+//! they are durable. `mod.rs` moves each partition through these states, which `State` describes:
 //!
 //! ```text
 //!   unlinked ─► unsettled ──Open──► open ──a rejected append, or Close──► delayed
@@ -122,8 +124,9 @@ impl Session {
     }
 
     fn apply_offsets<S>(&self, cx: &mut Context<'_, S>, LeaderOffsets { high_watermark, log_start, held_by_all }: LeaderOffsets) {
-        // The store applies a log start once it has reached the high watermark that came with it. A paused follower never
-        // will, and must still free its disk. It cannot be elected while it is behind.
+        // The store applies a new log start only once its log has reached the high watermark that came with it. A paused follower
+        // never gets there, but must still free its disk, so both offsets are capped at its log end. That is safe, because it
+        // cannot be elected while it is behind.
         let limit = if self.terms.is_paused { self.next } else { Offset::MAX };
         cx.store.on_leader_offsets(self.partition, self.leader_epoch, high_watermark.min(limit), log_start.min(limit));
         cx.store.on_held_by_all(self.partition, self.leader_epoch, held_by_all);

@@ -1,4 +1,8 @@
-//! The leader's side of a shard: accepts sessions, and passes each follower's progress to the store.
+//! The leader's side of replication for one *shard*, one thread's share of the node's partitions.
+//!
+//! A follower connects with a *link*, a TCP connection, and sends `Open` to start a *session*, which copies one partition in one
+//! leader epoch. This file accepts sessions, and passes each follower's progress to the *store*, the storage engine, which
+//! advances the high watermark. An `Open` may arrive before this node has learned that it leads, and then waits.
 //!
 //! ```text
 //!   Open ─► waiting ──this node leads in that epoch──┬─► streaming (sender.rs) ─► closed by either end, or with the link

@@ -1,4 +1,12 @@
-//! Decides what one link sends next. Sessions with unsent batches take turns, one frame each, while the link has credit.
+//! Decides what a leader sends next on one *link*, the TCP connection from a follower's shard to this shard.
+//!
+//! A link carries many *sessions*, each of which copies one partition. Sessions with unsent batches are served round-robin, one
+//! *frame* (a message of normally at most 512 KiB) each, so that a partition that is far behind cannot hold up the others.
+//! Batches that are no longer in memory are first read from their segment file. Frames go into the link's *outbox*, its queue of
+//! bytes to send.
+//!
+//! The follower bounds its memory by granting *credit*: a limit on the total of batch bytes sent on the link. If the limit is 8
+//! MiB and 8 MiB have been sent, no more batches go out until the follower raises it.
 
 use super::stream::Stream;
 use super::throttle::{LinkThrottle, TokenBucket};

@@ -1,4 +1,6 @@
-//! The leader's end of an open session: how much of one partition has been sent to one follower.
+//! The leader's state for one *session*, which copies one partition to one follower in one leader epoch. A `Stream` tracks how
+//! much has been sent, and builds the next *frame*: a message with batches, the high watermark and the log start. `sender.rs`
+//! decides which session sends next. The *store* is the storage engine that holds the partition.
 
 use super::throttle::LinkThrottle;
 use crate::io::SharedSlice;
@@ -21,6 +23,8 @@ pub enum Start {
 pub struct Stream {
     pub partition: u32,
     leader_epoch: i32,
+    /// What the follower has said about itself: its largest batch, whether it acknowledges before syncing, and whether it is
+    /// paused.
     pub terms: FollowerTerms,
     /// The offset after the last batch sent.
     pub next: Offset,
@@ -33,7 +37,7 @@ pub struct Stream {
     pub oversize: usize,
     /// The session is in one of the sender's queues, or is waiting for a read.
     pub is_queued: bool,
-    /// The session is listed among those with changed offsets.
+    /// The session is in the sender's list of those whose high watermark or log start has changed.
     pub is_offsets_queued: bool,
     /// Consumers are waiting on the follower, as of its last acknowledgement.
     pub has_consumers: bool,
@@ -64,8 +68,9 @@ impl Stream {
         (is_leading && self.next >= status.offsets.log_start).then_some(status)
     }
 
-    /// Tells the store the follower's offsets, if the follower may be in sync. It may not while it is paused, or while it still
-    /// acknowledges from the page cache for a topic that has changed to `fsync`.
+    /// Passes the follower's progress to the store, which advances the high watermark and the ISR from it. Nothing is passed on
+    /// for a follower that must not count as in sync: one that is paused, or that still acknowledges from the page cache although
+    /// the topic's durability has changed to `fsync`.
     pub fn report(&self, store: &mut Store, peer: Peer, durable_end: Offset, log_start: Offset) {
         assert!(durable_end <= self.next, "a report of records that were not sent must have been rejected earlier");
         let needs_sync = store.partition(self.partition).is_some_and(|log| log.config().durability == Durability::Fsync);
@@ -91,8 +96,9 @@ impl Stream {
         self.sent_offsets.is_some()
     }
 
-    /// Whether the follower needs a frame without batches. A reset has to wait for the first batch if there is one, because
-    /// that may start below the log start.
+    /// Whether the follower needs a frame without batches, to learn the current offsets. No such frame is sent first if there are
+    /// batches to send. The first frame may tell the follower where to restart its log, and that must be the base of the first
+    /// batch, which may be below the log start.
     pub fn needs_offsets(&self, log: &ReplicaStatus) -> bool {
         self.sent_offsets != Some(leader_offsets(log)) && (self.has_started() || !self.has_batches_to_send(log))
     }

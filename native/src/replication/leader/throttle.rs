@@ -1,4 +1,8 @@
-//! Limits the rate at which one link copies partitions to a follower that is not in sync.
+//! Limits the rate at which a leader copies partitions to a follower that is not in sync, so that catching up leaves bandwidth
+//! for clients. Each *link*, a connection to one shard of the follower's node, has its own limit, which `sender.rs` applies.
+//!
+//! At 1,000,000 bytes a second, the bucket holds at most 20,000 bytes. A batch of 100,000 bytes is still sent whole. That leaves
+//! a full bucket 80,000 bytes in debt, so the link's throttled partitions wait for 80 ms.
 
 use crate::storage::replica::NodeId;
 use crate::storage::types::PartitionId;
@@ -9,7 +13,8 @@ const BURST_MS: u64 = 20;
 /// Reads smaller than this would cost more in system calls than they gain in smoothness.
 const READ_SIZE_MIN: usize = 16 << 10;
 
-/// See `LinkThrottle` in ts/model/replication.ts.
+/// The limit for the link to one shard of one node, and the partitions that it applies to. TypeScript sets it (`LinkThrottle` in
+/// ts/model/replication.ts).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkThrottle {
     pub node: NodeId,
