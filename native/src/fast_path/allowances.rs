@@ -1,4 +1,5 @@
-//! Allowances: how many bytes a connection may still produce or fetch on the fast path.
+//! *Allowances*: how many bytes a connection may still produce or fetch on the *fast path*, the native code that serves routine
+//! requests without JavaScript. They make client quotas apply there too.
 //!
 //! The fast path knows no quotas. While any exist, TypeScript charges bytes to a client's quota in advance and hands them over as
 //! an allowance. A request that the allowance does not cover goes to TypeScript, which takes the rest back and either throttles
@@ -22,6 +23,7 @@ pub struct Allowances {
 }
 
 impl Allowances {
+    /// Turns the checks on or off. Without any quota, no connection needs an allowance.
     pub(super) fn require(&mut self, is_required: bool) {
         self.is_required = is_required;
     }
@@ -50,6 +52,7 @@ impl Allowances {
         assert!(is_spent, "a request starts only if its allowance covers it");
     }
 
+    /// Gives the connection an allowance of `size` bytes, or none for 0. Returns what was left of the previous one.
     pub(super) fn replace(&mut self, connection: ConnectionNumber, access: Access, size: u64) -> u64 {
         let previous = match size {
             0 => self.held.remove(&(connection, access)),

@@ -1,3 +1,6 @@
+//! Limits the bytes that the requests of one thread hold together, such as the buffers of disk reads (`read_memory.rs`). It only
+//! counts bytes, and allocates nothing. A caller reserves before it allocates, and keeps the `Reservation` as long as the memory.
+
 use std::cell::Cell;
 use std::rc::Rc;
 

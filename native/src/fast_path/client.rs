@@ -1,4 +1,8 @@
-//! Per-connection state, including whether the fast path or JavaScript currently serves the connection.
+//! The state of each Kafka connection, including which side currently serves it: the *fast path* in native code, or the *slow
+//! path* in JavaScript. Responses must be sent in request order, so only one side at a time may have requests in flight.
+//!
+//! A request is *eligible* if the fast path can serve it, as it can most Produce and Fetch requests. It is *quick* if it waits
+//! for no other client and no timeout. `dispatch.rs` applies this table:
 //!
 //! ```text
 //!   state       next request    action

@@ -1,8 +1,10 @@
-//! Finds the records for one Fetch response.
+//! Finds the records for one Kafka Fetch response, for `fetch.rs`. The partitions may belong to any *shard*, that is, any thread.
 //!
-//! A pass visits the partitions in request order. It takes offsets and recent batches from the published tails, and sends
-//! lookups for the rest. Lookups go out in rounds: as many as fit in the response if each returns its maximum. The next round
-//! uses the space that they leave.
+//! A *pass* visits the partitions in request order. Each shard publishes a partition's *tail*, its offsets and newest batches,
+//! which this thread can read directly. For older batches it sends the shard a *lookup*, and waits for the answer.
+//!
+//! Lookups go out in *rounds*: as many as fit in the response if each returns its maximum. Say the response may have 4 MiB, and
+//! each of ten partitions 1 MiB. The first round has four lookups. If they find 2 MiB in all, the next round has two.
 
 use super::budget::Reservation;
 use super::links::Links;
@@ -20,7 +22,8 @@ use std::sync::Arc;
 const MIN_REMAINDER_DIVISOR: usize = 16;
 /// Bounds the work that one request with tiny partition limits causes on a shard at a time.
 const LOOKUPS_PER_ROUND_MAX: usize = 64;
-/// A fetch pauses 1 ms for this many entries or lookups, which limits its repeated passes to roughly a tenth of the thread.
+/// A waiting fetch pauses between passes, 1 ms for each this many entries or lookups. That limits its repeated passes to roughly
+/// a tenth of the thread's time.
 const ENTRIES_PER_PAUSE_MS: usize = 1000;
 const LOOKUPS_PER_PAUSE_MS: usize = 20;
 
@@ -50,7 +53,8 @@ impl Entry {
         Self { key, tail, offsets, offset, size_max, lookup_size: 0, first_batch_size: 0, records: Records::None }
     }
 
-    /// A follower keeps its batches in a ring, and gets each high watermark at once, only while it knows that it has a consumer.
+    /// Tells a follower's shard that the partition has a consumer. Only while it has one does a follower keep its newest batches
+    /// in memory, and get each new high watermark from the leader at once.
     pub fn announce_to_follower(&self, links: &mut Links) {
         if !self.offsets.is_leader && self.tail.lock().on_follower_fetch() {
             links.send(self.key.shard, Message::ReadersChanged { handle: self.key.handle });

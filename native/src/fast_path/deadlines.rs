@@ -1,3 +1,6 @@
+//! The times at which the thread must look at its connections again, such as when a waiting request times out. The caller
+//! remembers each connection's current deadline, and passes it in to change or remove it.
+
 use crate::net::ConnectionNumber;
 use std::collections::BTreeSet;
 

@@ -1,11 +1,12 @@
-//! Which connections wait for which partitions.
+//! Records which connections have a Fetch request that waits for new records, and in which partitions, like Kafka's fetch
+//! purgatory. When a partition changes, `take` returns the connections whose fetches must be tried again.
 
 use super::tails::PartitionKey;
 use crate::net::ConnectionNumber;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-/// A registration outlives its fetch and ends when the partition changes, because the connection's next fetch usually waits
-/// for the same idle partitions.
+/// A connection stays registered after its fetch has been answered, until the partition changes or the connection is removed. Its
+/// next fetch usually waits for the same idle partitions, and then need not register again.
 #[derive(Default)]
 pub struct DelayedFetches {
     by_partition: FxHashMap<PartitionKey, Vec<ConnectionNumber>>,

@@ -1,4 +1,13 @@
-//! Routes each event of a Kafka connection to the native fast path or to TypeScript, and advances the connections that are ready.
+//! Decides for each request of a Kafka connection whether the *fast path* serves it in native code, or the *slow path* in
+//! TypeScript. It also advances the connections whose fast-path requests can make progress. A *frame* is one request's bytes.
+//!
+//! Kafka responses must be sent in request order, so only one side at a time may have requests of a connection in flight. A frame
+//! for the other side is *held* until those are answered. Say a client sends Produce, Metadata and Produce without waiting. The
+//! first starts here, and the other two are held until its response is sent. Metadata then goes to TypeScript.
+//!
+//! If the second Produce simply followed it there, a busy producer might never return to the fast path. So that frame is
+//! *deferred*: it stays held until TypeScript has answered, and then starts here. This is done only behind requests that are
+//! answered quickly (`QUICK_APIS`).
 
 use super::client::{Admission, Clients, Request};
 use super::fetch::Fetches;
@@ -27,6 +36,7 @@ pub struct KafkaRequests {
     sending: SendRound,
     /// Connections with frames held until JavaScript has responded to earlier requests.
     deferred: Vec<ConnectionNumber>,
+    /// The socket events that TypeScript has yet to take.
     js_events: VecDeque<NetEvent>,
 }
 
@@ -104,7 +114,8 @@ impl KafkaRequests {
             if client.js_in_flight.is_empty() && net.is_output_idle(number) {
                 let held = std::mem::take(&mut client.held);
                 held.into_iter().for_each(|event| self.dispatch(env, net, event));
-                // If the first could not start after all, holding the rest again would allow only one request per commit.
+                // The first held frame could not start here after all, and a later one was deferred behind it. Waiting again
+                // would let the connection complete only one request for each commit, so the rest go to TypeScript too.
                 if self.deferred.pop_if(|last| *last == number).is_some() {
                     self.hand_held_to_js(net, number);
                 }
@@ -225,6 +236,7 @@ impl KafkaRequests {
         held.into_iter().for_each(|event| self.dispatch(env, net, event));
     }
 
+    /// Handles a shard's answer to a *lookup*, which asked where the batches for a fetch are (`lookups.rs`).
     pub(super) fn on_lookup_result(&mut self, request_id: u64, result: LookupResult) {
         let (op, memory) = self.lookups.complete(request_id);
         let Some(client) = self.clients.get_mut(op.connection) else { return };

@@ -1,7 +1,10 @@
-//! Connects this thread's cursors (`push/`) to the logs that they follow, and to their sockets.
+//! Connects the subscriptions of this thread's WebSocket clients (`push/`) to the logs that they follow, and to their sockets. A
+//! *cursor* is one subscription's position in one partition. A *feed* reads a partition's new batches once for all cursors that
+//! have caught up, which are called *live*. A *push* is a message with records for one subscriber.
 //!
-//! A feed of this node reads its partition's published tail (`tails.rs`), whichever shard has it. A feed of another node keeps
-//! one `Fetch` in flight on the replication link to the leader, which `served_feeds.rs` answers when the partition advances.
+//! If this node has a replica, the feed reads its *tail*: the offsets and newest batches that the replica's thread publishes
+//! (`tails.rs`). Otherwise the feed keeps one `Fetch` in flight on the replication connection to the leader's node, where
+//! `served_feeds.rs` answers it when the partition advances.
 
 use super::Environment;
 use super::links::Links;
@@ -30,7 +33,8 @@ enum Source {
 pub struct Feeds {
     pub cursors: Cursors,
     sources: FxHashMap<FeedId, Source>,
-    /// A partition has a feed for each isolation level, with and without filters, and one for its view.
+    /// The feeds of each partition. It may have one for each isolation level, with and without filters, and one for its topic's
+    /// *view*, the copy in memory from which tables are served.
     by_partition: FxHashMap<PartitionKey, Vec<FeedId>>,
     /// The most bytes that the thread's sockets may leave unsent.
     unsent_size_max: usize,
@@ -107,7 +111,8 @@ impl Feeds {
         ended.for_each(|(id, _)| self.cursors.on_unwatched(id));
     }
 
-    /// Queues pushes. The caller must send them and then release the ring leases.
+    /// Queues pushes. Their batches may lie in shared ring memory, which is leased so that it is not reused. The caller must send
+    /// the pushes and then release the leases.
     pub(super) fn push(&mut self, env: &mut Environment, net: &mut Net, out: &mut Outgoing) {
         let (now, room) = (env.now, self.unsent_size_max.saturating_sub(net.buffered_memory()));
         if self.cursors.run(&mut ThreadHost { sources: &mut self.sources, env, net }, now, room, &mut self.pushes) {

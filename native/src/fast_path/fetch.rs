@@ -1,5 +1,8 @@
-//! Serves Kafka Fetch requests for the partitions of every shard: responds at once if enough records are available, and
-//! otherwise delays the fetch. A fetch is evaluated only after all earlier responses on its connection have been sent.
+//! Serves Kafka Fetch requests on the *fast path*, that is, in native code without JavaScript. It responds at once if enough
+//! records are available, and otherwise delays the fetch. The partitions may belong to any *shard*, or thread, of the node.
+//!
+//! A fetch is evaluated only after all earlier responses on its connection have been sent. An incremental fetch (KIP-227) is
+//! first *expanded* into the full list of its session's partitions.
 //!
 //! ```text
 //!   start ─► expand the session ─► collect (collecting.rs) ─┬─► enough bytes, or max wait elapsed ─► respond

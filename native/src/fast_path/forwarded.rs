@@ -1,4 +1,9 @@
-//! Stores the batches that other nodes have forwarded to this leader (see `forwarder.rs`).
+//! Stores the batches that other nodes have forwarded to this leader for their clients (see `forwarder.rs`). They arrive on a
+//! *link*, a replication connection from the other node.
+//!
+//! Most are appended on the *fast path*, without JavaScript: they are copied into the *ring*, the shared buffer from which the
+//! partition's store reads. TypeScript allows that in advance with a *policy* for each topic (`routing.rs`). An *import* is a
+//! batch that is copied from another log and keeps its offsets.
 //!
 //! The sender has authorized its client, so only the topic's policy applies. A batch that the policy does not cover goes to
 //! TypeScript: one of a transaction or an import, one for a leader epoch that this node is not in, or one that finds the ring

@@ -1,4 +1,6 @@
-//! Forwards batches to the leaders on other nodes, over this thread's replication links (decision 0172).
+//! Forwards a client's batches to the leaders on other nodes, so that a WebSocket client needs a connection to only one node
+//! (decision 0172). They travel over this thread's *links*, the TCP connections that replication uses. A *route* says which link
+//! leads to a partition's leader in one leader epoch.
 //!
 //! ```text
 //!   WebSocket frame ──┐                  Append ──►

@@ -1,4 +1,5 @@
-//! Grants: which connections may read or write which topics on the fast path.
+//! *Grants*: which connections may read or write which topics on the *fast path*, the native code that serves routine requests
+//! without JavaScript. A grant caches one decision of TypeScript's authorization.
 //!
 //! The fast path knows no principals and no ACLs. Once grants are required, a request without one goes to TypeScript, which
 //! authorizes it and may then issue a grant for the next. When the ACLs or a connection's principal change, TypeScript revokes

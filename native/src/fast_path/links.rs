@@ -1,5 +1,12 @@
-//! Channels from this thread's connections to the shards of all threads. Batches go out through rings, messages travel through
-//! mailboxes, and consumers read from the shards' published tails and ring memory.
+//! This thread's channels to every *shard*, that is, to each data thread's share of the node's partitions, including its own. The
+//! *fast path*, the native code that serves routine requests, uses them because a connection may name any partition. These links
+//! are in shared memory, and are unrelated to the TCP links between nodes.
+//!
+//! - Batches go into the shard's *ring*, a circular buffer. A writer *claims* a slot, copies the batch in, and publishes it.
+//! - Other messages go into the shard's *mailbox*. Its *doorbell*, an eventfd, wakes the thread. `wake_others` rings it once for
+//!   everything that has been queued.
+//! - Consumers read a partition's *tail*: the offsets and the ring positions of the newest batches, which the shard publishes.
+//!   They send those batches straight from the ring, under a *lease* that keeps the memory from being reused.
 
 use super::mailbox::{Mailbox, Message};
 use super::tails::{PartitionKey, PublishedTail, ShardTails};
@@ -105,7 +112,8 @@ impl Links {
         }
     }
 
-    /// Aborting a claim can reveal the later batches of other threads.
+    /// Gives up a claimed slot. The shard reads its ring in order, so this can unblock batches that other threads have published
+    /// behind the slot. The shard may then have to be woken.
     pub(super) fn abort(&mut self, shard: u32, claim: Claim) {
         self.has_local_batches |= shard == self.local_shard;
         let link = self.to(shard);
@@ -160,7 +168,8 @@ impl Links {
         self.tails(key.shard).get(key.handle)
     }
 
-    /// Returns a function from the number of one of the shard's rings to its floor.
+    /// Returns a function from the number of one of the shard's rings to its *floor*, the position below which its memory may
+    /// have been reused.
     pub(super) fn ring_floors(&self, shard: u32) -> impl Fn(u32) -> u64 + '_ {
         move |ring| self.by_shard[shard as usize].leases[ring as usize].floor()
     }

@@ -1,4 +1,9 @@
-//! The requesting side of lookups (`lookups.rs`): sends them, and reserves the memory for those that read from disk.
+//! Sends the lookups of one thread's Kafka fetches, and reserves memory for those that read from disk.
+//!
+//! A *shard* is one thread's share of the node's partitions, and a connection may fetch from any shard. In a *lookup*, the
+//! connection's thread asks the partition's shard where some batches are, and then sends them to the client itself. The answer is
+//! a place in a *ring* (the shared memory through which batches were appended), a range of a segment file, or a buffer that the
+//! shard has read from disk. Only the buffer takes extra memory. `lookups.rs` is the answering side.
 
 use super::budget::Reservation;
 use super::links::Links;
@@ -42,8 +47,8 @@ impl LookupClient {
         self.pending.count() < IN_FLIGHT_MAX
     }
 
-    /// Returns false if the lookup must read and there is no memory for it. Unless `is_urgent`, the connection has then joined
-    /// the wait queue.
+    /// Sends the lookup to `shard`. Returns false, and sends nothing, if the lookup must read from disk and there is no memory
+    /// for it. The connection has then joined the queue for memory, unless `is_urgent` says that its response cannot wait.
     pub fn send(&mut self, links: &mut Links, shard: u32, op: PendingOp, lookup: Lookup, is_urgent: bool) -> bool {
         let reservation = match (lookup.must_read, is_urgent) {
             (false, _) => None,

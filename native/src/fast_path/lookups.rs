@@ -1,5 +1,9 @@
-//! Lookups: a connection's thread asks a shard where some batches are, and then sends them itself. A lookup is needed only for
-//! what a published tail (`tails.rs`) cannot provide: older batches, and lists of aborted transactions.
+//! Answers *lookups*. A connection may fetch from a partition of any *shard*, that is, of any thread's share of the partitions.
+//! In a lookup, the connection's thread asks the shard where some batches are, and then sends them itself.
+//!
+//! The newest batches need no lookup. They are still in the *ring*, the shared memory through which they were appended, and the
+//! shard lists them in the partition's published *tail* (`tails.rs`). Lookups are for older batches, and for lists of aborted
+//! transactions.
 //!
 //! ```text
 //!   Lookup ─► list aborted transactions ─► locate ─┬─► in ring memory, or verified in the page cache ─► Found

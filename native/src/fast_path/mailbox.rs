@@ -1,4 +1,13 @@
-//! Carries messages between the fast paths of different threads.
+//! Carries messages between the threads of the *fast path*, the native code that serves routine requests without JavaScript.
+//!
+//! Each data thread has its own connections and one *shard*, its share of the node's partitions. A connection may use a partition
+//! of any shard. Its batches travel there through a *ring* in shared memory. Everything else, such as the result of an append, is
+//! a `Message` in the receiving thread's `Mailbox`. The sender then rings the mailbox's *doorbell*, an eventfd that wakes the
+//! owner. A shard also publishes each partition's *tail*, its offsets and newest batches, for all threads to read (`tails.rs`).
+//!
+//! Waking a thread costs a system call, which is wasted if it will soon run anyway. So while the owner waits for a write to its
+//! journal, a thread that has put batches in its rings only sets a flag (`defer_batches`). The owner sees the flag in its next
+//! *run*, that is, the next time that its event loop calls the fast path.
 
 use super::lookups::{Lookup, LookupResult};
 use super::rejection::Outcome;
@@ -22,10 +31,12 @@ pub enum Message {
     Appended(AppendResult),
     /// A tail that the receiving thread waits for has changed.
     Advanced(PartitionKey),
-    /// The tail's count of feeds has changed, or a follower has its first fetch.
+    /// The readers of a partition's tail have changed: a thread has started or stopped reading it for subscribers, or a follower
+    /// has its first fetch. `handle` is the partition's number in its shard.
     ReadersChanged {
         handle: u32,
     },
+    /// Asks the shard where some batches are (`lookups.rs`). It answers with `LookedUp`.
     Lookup {
         request_id: u64,
         lookup: Lookup,
@@ -46,11 +57,12 @@ const HAS_BATCHES: u8 = 2;
 pub struct Mailbox {
     messages: Mutex<Vec<Message>>,
     doorbell: Arc<Doorbell>,
-    /// One word, so that either the owner sees `HAS_BATCHES` or the other thread sees that `AWAITS_JOURNAL` has ended.
+    /// Both flags share one atomic, so that no wake-up is lost: either the owner sees `HAS_BATCHES`, or the other thread sees
+    /// that `AWAITS_JOURNAL` has ended and rings the doorbell.
     flags: AtomicU8,
     /// What the owning thread's shard has published.
     pub(super) tails: Arc<ShardTails>,
-    /// All threads use that of the first shard.
+    /// The state that all threads share for filtered subscriptions and tables. Only the first shard's hub is used.
     pub(super) hub: Arc<Hub>,
 }
 
@@ -82,7 +94,8 @@ impl Mailbox {
         messages.append(&mut lock(&self.messages));
     }
 
-    /// Leaves new batches for the owner's next run. Returns false if none is certain, so that the caller must ring the doorbell.
+    /// Notes that the owner's rings have new batches. Returns true if the owner is certain to run again and see that. Otherwise
+    /// the caller must ring the doorbell.
     pub(super) fn defer_batches(&self) -> bool {
         self.flags.fetch_or(HAS_BATCHES, Ordering::AcqRel) & AWAITS_JOURNAL != 0
     }

@@ -1,4 +1,8 @@
-//! Fast path for the produce, credit and ping messages of WebSocket clients, from frame to response (decision 0024).
+//! Serves the produce, credit and ping messages of WebSocket clients on the *fast path*: in native code, from frame to response,
+//! without JavaScript (decision 0024). A *credit* message allows the node to push more bytes to a subscription.
+//!
+//! A produce message is *eligible* if TypeScript has allowed such messages in advance (`routing.rs`, `grants.rs`). Its batches
+//! are copied into the *ring*, a buffer in shared memory, of the thread that owns the partition, or forwarded to another node.
 //!
 //! ```text
 //!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings or forwarder.rs ─► response

@@ -17,9 +17,12 @@
 //! A Kafka connection's responses must be sent in request order, so at any moment it is served either here or by JavaScript,
 //! never by both. `client.rs` describes the handover. See decision 0024 for the rationale.
 //!
-//! Runs on a data thread, next to that thread's sockets and store. The caller supplies the time. No ring memory or file
-//! lease is held between calls: records that a socket does not accept are looked up again by offset, so a slow consumer
-//! costs only a stored offset.
+//! The fast path runs on each data thread, next to that thread's sockets and *store*, the storage engine of its share of the
+//! partitions (its *shard*). Batches reach a store through its *ring*, a circular buffer in shared memory. The caller supplies
+//! the time.
+//!
+//! A *lease* keeps ring memory from being reused, or a file from being closed. None is held between calls: records that a socket
+//! does not accept are looked up again by offset, so a slow consumer costs only a stored offset.
 
 mod allowances;
 mod budget;

@@ -1,10 +1,19 @@
-//! Tracks the fast path's in-flight store operations. Their request ids come from a range that no other caller uses.
+//! Remembers which client request each append or lookup in flight belongs to, for the *fast path*: the native code that serves
+//! routine requests without JavaScript. The operation may run in another thread's *shard* (its share of the partitions), and its
+//! result comes back with only a request id. The id therefore says where the result must go:
+//!
+//! ```text
+//!   bit 62       set for the fast path, so that the id differs from every id that JavaScript uses
+//!   bits 32-61   the shard of the requesting thread
+//!   bits 30-31   the `Source`, which selects one of that thread's tables of pending operations
+//!   bits 0-29    the slot in that table
+//! ```
 
 use crate::net::ConnectionNumber;
 
 /// Marks a fast-path request id. JavaScript counts its ids in doubles, which never reach this bit.
 const FAST_PATH_BIT: u64 = 1 << 62;
-/// The bits below this shift hold the slot index. The bits above it hold the shard of the requesting thread.
+/// The bits from this one up hold the shard of the requesting thread.
 const ORIGIN_SHIFT: u32 = 32;
 
 #[must_use]

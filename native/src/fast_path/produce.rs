@@ -1,4 +1,15 @@
-//! Serves eligible Kafka Produce requests: copies their batches from the frame into the rings and builds the response.
+//! Serves Kafka Produce requests on the *fast path*: in native code, without JavaScript. A request that is unusual in any way is
+//! left untouched, and takes the *slow path* through TypeScript. `messages.rs` shares `append_batches` for WebSocket clients.
+//!
+//! 1. `Produces::start` checks each batch against its topic's policy (`routing.rs`), and against the connection's *grant* (its
+//!    permission for the topic) and *allowance* (bytes already charged to its quota). Each batch becomes an `Entry`.
+//! 2. `append_batches` copies each batch into the *ring*, a buffer in shared memory, of the *shard* (the thread) that owns its
+//!    partition. A WebSocket client's batch may instead go over a *link* to a leader on another node. Space is claimed for all
+//!    batches first, so that the whole request can still take the slow path if one does not fit.
+//! 3. `on_appended` collects the results. `complete` then builds the response, or has TypeScript build it if a batch has failed.
+//!
+//! A *visitor* is an untrusted client with a limited token, typically a web page. Its batches are rebuilt before they are stored,
+//! with the node's timestamps and with headers that name their author.
 
 use super::budget::Reservation;
 use super::client::{Client, Clients, Request};
@@ -157,7 +168,7 @@ impl Environment {
         is_pipelined: bool,
         mut register: impl FnMut(usize) -> u64,
     ) -> Option<()> {
-        // All grants of a connection are of one kind, so this has either every batch or none.
+        // A connection's grants are either all a visitor's or none is. So `rebuilt` has every batch, or is empty.
         let rebuilt: Vec<Vec<u8>> = if entries.iter().any(Entry::is_from_visitor) {
             batches
                 .clone()
@@ -179,7 +190,8 @@ impl Environment {
         for (index, (batch, entry)) in batches.zip(entries).enumerate() {
             match entry.destination {
                 Destination::Local(key) => {
-                    // A replicated batch goes to the followers at once, while its journal write is still waiting.
+                    // The shard need not be woken before its current journal write ends, if the batch would only wait for the
+                    // next one. That is not so for a replicated batch, which the shard sends to the followers at once.
                     let may_wait = is_pipelined && entry.policy.is_synced && !entry.policy.is_replicated;
                     let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
                     let flags = u32::from(acks == Acks::Leader) * FLAG_ACKS_LEADER
@@ -197,7 +209,8 @@ impl Environment {
         Some(())
     }
 
-    /// Counts each remote batch together with all earlier ones, even those for other links.
+    /// Whether the batches for other nodes fit within their links' limits on unanswered appends. To keep it simple, each is
+    /// counted together with all earlier ones of the request, even those for other links.
     fn fit_in_windows<'entry>(&self, mut sizes: impl Iterator<Item = (&'entry Entry, usize)>) -> bool {
         let (mut count, mut total_size) = (0, 0);
         sizes.all(|(entry, size)| {

@@ -1,3 +1,10 @@
+//! Limits the memory that one thread's Kafka fetches use for reads from disk, and shares it fairly among connections.
+//! `lookup_client.rs` reserves a read's bytes here before it asks for the read.
+//!
+//! A connection that finds no memory joins a queue. When memory is freed, `grant_next` sets it aside for the first connection,
+//! which then tries again and uses that *grant*. Say 6 of 8 MiB are in use, and A waits for 4 MiB. B then wants 1 MiB. That would
+//! fit, but B waits behind A.
+
 use super::budget::{MemoryBudget, Reservation};
 use crate::net::ConnectionNumber;
 use std::collections::{HashMap, VecDeque};
@@ -43,8 +50,8 @@ impl ReadMemory {
         reservation
     }
 
-    /// Reserves without queueing, for a request that is responded to now with or without records and so could not use a
-    /// later grant.
+    /// Reserves without queueing. This is for a fetch whose response is due now, with or without records, and that could
+    /// therefore not use a later grant.
     pub fn reserve_now(&mut self, connection: ConnectionNumber, size: usize) -> Option<Reservation> {
         self.granted.remove(&connection).filter(|reservation| reservation.size() >= size).or_else(|| self.budget.reserve(size))
     }
@@ -54,7 +61,7 @@ impl ReadMemory {
         self.in_flight.insert(request_id, reservation);
     }
 
-    /// Returns the completed read's reservation. A lookup that does not read has none.
+    /// Returns the completed read's reservation. A request that only located batches, without reading from disk, has none.
     pub fn finish_read(&mut self, request_id: u64) -> Option<Reservation> {
         self.in_flight.remove(&request_id)
     }

@@ -1,7 +1,9 @@
-//! Applies a topic's rules to the records of a batch, on the thread that has received it.
+//! Checks the records of a produced batch against its topic's rules, such as that each has a key. `produce.rs` calls it on the
+//! thread that has received the batch, before it appends the batch on the *fast path*, without JavaScript.
 //!
-//! This decodes all records, so the store does not decode them again. A batch that breaks a rule goes to TypeScript, which
-//! words the error. So does one that is expensive to decompress, because TypeScript charges its time to the client.
+//! This decodes all records, so the store does not decode them again. A batch that is not accepted here is not rejected, but goes
+//! to TypeScript. If it breaks a rule, TypeScript builds the error. If it is expensive to decompress, TypeScript charges that
+//! time to the client.
 
 use crate::protocol::records::compression::{Compression, check_java_compatible};
 use crate::protocol::records::decode::split_payload;
@@ -9,9 +11,11 @@ use crate::protocol::records::placement::Placement;
 use crate::protocol::records::rules::TopicRules;
 use crate::protocol::records::scan::{FREE_RATIO, INLINE_SIZE_MAX, RecordScanner};
 
-/// The cost of the compressed batches that one run of the fast path may check. See `RecordScanner::cost`.
+/// Limits the work on compressed batches in one *run*, one call of the fast path by the thread's event loop. Further ones go to
+/// TypeScript. A batch costs its size plus `RecordScanner::cost`.
 const COST_PER_RUN: usize = 4 << 20;
-/// Any batch may expand to this size, because a single small record can compress far better than `FREE_RATIO`.
+/// A compressed batch is checked here only if it expands at most `FREE_RATIO` times, or to at most this size. The second limit
+/// exists because a single small record can compress far better than that ratio.
 const FREE_SIZE: usize = 16 << 10;
 
 #[derive(Default)]

@@ -1,4 +1,6 @@
-//! Outcomes of fast-path appends, and the rejected requests that go to TypeScript for an error response.
+//! The outcomes of appends on the *fast path*, the native code that serves routine requests without JavaScript. It builds only
+//! successful Produce responses. If any batch of a request fails, the request goes to TypeScript as a `Rejection`, so that the
+//! mapping to Kafka's error codes has one home.
 
 use crate::net::ConnectionNumber;
 use crate::storage::AppendError;

@@ -1,5 +1,9 @@
-//! A response being written to its socket: encoded protocol bytes, interleaved with ranges of records that stay in ring
-//! memory or in their segment file.
+//! A Kafka response that native code is writing to its socket (`sending.rs`). It consists of encoded protocol bytes, interleaved
+//! with ranges of records. The records are not copied into it. They stay in their segment file, or in the *ring*, the shared
+//! memory through which they were appended.
+//!
+//! A slow consumer must not pin that memory. So a range is identified by its offsets, and forgets a location that is costly to
+//! keep. When it can continue, a *lookup* asks the thread that owns the partition (its *shard*) where the batches are now.
 
 use super::budget::Reservation;
 use super::lookup_client::HeldBatches;

@@ -1,5 +1,6 @@
-//! The routing table that TypeScript installs in advance: which partitions the fast path serves, and which batches it may
-//! append without slow-path validation. Anything without a policy goes to TypeScript.
+//! Tells the *fast path*, the native code that serves routine requests without JavaScript, which partitions it may serve and
+//! which batches it may append. TypeScript has the cluster's metadata, and installs a *policy* for each topic here in advance. A
+//! request that no policy covers takes the *slow path*: TypeScript validates and serves it.
 
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
@@ -18,9 +19,10 @@ pub struct TopicPolicy {
     pub produce: Option<ProducePolicy>,
     /// Indexed by partition. `None` if this node does not serve the partition.
     pub partitions: Vec<Option<PartitionRoute>>,
-    /// The same for the partitions of which this node is an in-sync follower.
+    /// Like `partitions`, for the partitions of which this node is an in-sync follower.
     pub followed: Vec<Option<PartitionRoute>>,
-    /// Indexed by partition. TypeScript may send a consumer in one of these racks to a follower.
+    /// Indexed by partition. A consumer in one of these racks takes the slow path, where TypeScript may redirect it to a
+    /// follower.
     pub follower_racks: Vec<Vec<String>>,
 }
 
@@ -38,6 +40,7 @@ pub struct ProducePolicy {
     pub compression: Option<u8>,
 }
 
+/// Where a replica is on this node: its *shard* (the thread that owns it), and its *handle* (its number in that shard).
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionRoute {
     pub shard: u32,

@@ -1,4 +1,13 @@
-//! Writes responses to sockets, one call per round, and handles partial writes.
+//! Writes the responses of the *fast path*, the native code that serves routine Kafka requests, to their sockets. In each
+//! *round*, `dispatch.rs` calls `queue_responses` for every ready connection, and then `send` once for all of them.
+//!
+//! A response consists of encoded protocol bytes and ranges of records. The records are not copied. They are sent from a segment
+//! file, a read buffer, or the *ring*: the shared memory through which they were appended. A *lease* keeps that part of the ring
+//! from being reused until the round has been sent.
+//!
+//! What a socket does not accept is not buffered. Say it takes 64 KiB of a 1 MiB response. The response only remembers that
+//! position, and continues when the socket is writable. If the records have left the ring by then, a *lookup* asks the thread
+//! that owns the partition where they are now.
 
 use super::client::{Client, Clients, Request};
 use super::links::Links;

@@ -1,7 +1,9 @@
-//! Answers the `Fetch` frames of nodes that have subscribers of a partition but no replica of it (see `feeds.rs`).
+//! Sends a partition's new batches to other nodes that have WebSocket subscribers of it but no replica. Such a node reads the
+//! partition once for all its subscribers, as a *feed* (`feeds.rs`). It asks with `Fetch` frames on a *link*, a replication
+//! connection to this node. These frames are Millrace's own, and not Kafka's Fetch requests.
 //!
-//! A fetch waits until the partition has advanced, and gets one response. That always has the offsets. It has the new batches
-//! too if they are in memory and the link keeps up; otherwise the other node reads them by offset.
+//! A fetch waits until the partition has advanced, and gets one response. That always has the partition's offsets. It has the new
+//! batches too if they are in memory and the link keeps up. Otherwise the other node reads them by offset.
 
 use super::Environment;
 use super::tail_reader::TailReader;
@@ -13,7 +15,7 @@ use crate::replication::frame::{Fetch, Fetched, Frame};
 use crate::storage::types::Offset;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Less than any node's limit on the size of a frame.
+/// The most batch bytes in one response. This is less than any node's limit on the size of a frame.
 const BATCHES_SIZE_MAX: usize = 256 << 10;
 /// The most bytes of batches that are copied in one run.
 const RUN_SIZE_MAX: usize = 4 << 20;

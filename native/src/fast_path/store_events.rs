@@ -1,5 +1,10 @@
-//! Serves this thread's shard to the fast paths of all threads: publishes its tails, answers lookups, and turns its store's
-//! events into messages for the threads that wait for them.
+//! Connects this thread's *store*, the storage engine of its share of the partitions (its *shard*), to the connections of all
+//! threads. The *fast path*, the native code that serves routine requests, may use a partition from any thread. For that,
+//! `LocalShard` does three things:
+//!
+//! - It publishes each partition's *tail*, its offsets and newest batches, where every thread can read them (`tails.rs`).
+//! - It answers *lookups*, in which a thread asks where older batches are (`lookups.rs`).
+//! - It sends the result of each append to the thread that made it, which the request id names.
 
 use super::links::Links;
 use super::lookups::{Lookup, LookupResult, LookupServer};
@@ -45,7 +50,7 @@ impl LocalShard {
 
     /// Consumes the store events that belong to fast-path requests, from this thread or any other, and puts the rest back.
     pub(super) fn handle_events(&mut self, links: &mut Links, store: &mut Store) {
-        // This must precede the acknowledgements. See the invariants in `tails.rs`.
+        // Tails are published before appends are acknowledged, so that a client can read its own write through any thread.
         self.publish_tails(links, store);
         let others = store.take_events().into_iter().filter_map(|event| self.handle_event(links, store, event)).collect();
         store.put_back_events(others);

@@ -1,4 +1,8 @@
-//! Reads one replica's published tail for subscribers, until the replica's role changes or its log is truncated.
+//! Reads a partition's newest batches for WebSocket subscribers, from any thread and without copying them.
+//!
+//! The thread that owns a replica publishes its *tail*: its offsets, and where its newest batches lie in shared *ring* memory
+//! (`tails.rs`). A *feed* reads that tail once for all the subscribers that have caught up, through a `TailReader`. The reader is
+//! valid until the replica's role changes or its log is truncated. From then on `ends` returns `Broken`.
 
 use super::links::Links;
 use super::tails::{PartitionKey, PublishedTail};
@@ -12,7 +16,9 @@ use std::sync::Arc;
 pub struct TailReader {
     pub key: PartitionKey,
     tail: Arc<PublishedTail>,
+    /// The tail's offsets when the reader was opened. Later ones are compared with these to detect a new role or a truncation.
     first_offsets: ServedOffsets,
+    /// Whether the subscribers use `read_committed`.
     is_committed: bool,
 }
 
@@ -25,12 +31,13 @@ impl TailReader {
         is_same_log.then_some(Self { key, tail, first_offsets, is_committed: fetch.is_committed })
     }
 
+    /// Adds `change` to the number of feeds that read this tail.
     pub fn count_feed(&self, change: i32) {
         let mut tail = self.tail.lock();
         tail.feeds_count = tail.feeds_count.checked_add_signed(change).expect("each feed is counted once");
     }
 
-    /// The thread of the shard `waiter` is notified of the next change.
+    /// Returns the partition's current offsets. If `waiter` names a shard, its thread is notified of the next change.
     pub fn ends(&self, waiter: Option<u32>) -> Result<Ends, Broken> {
         let mut tail = self.tail.lock();
         let ServedOffsets { log_start, high_watermark, last_stable, .. } =
@@ -39,7 +46,8 @@ impl TailReader {
         Ok(Ends { log_start, high_watermark, last_stable })
     }
 
-    /// See `Host::read`. The batches stay leased until `Links::release_leases`.
+    /// Returns batches from `from` on, or `None` if the tail cannot provide them. That includes a committed read where there may
+    /// be aborted transactions. The batches' ring memory is *leased*, and so not reused, until `Links::release_leases`.
     pub fn read(&self, links: &mut Links, from: Offset, size_max: usize) -> Option<Payload> {
         let slices = {
             let mut tail = self.tail.lock();

@@ -1,4 +1,8 @@
-//! Published tails: each partition's offsets and newest batches, in a form that every data thread can read (decision 0024).
+//! Published *tails*: each partition's offsets and the locations of its newest batches, in a form that every data thread can read
+//! (decision 0024). A partition belongs to one thread, its *shard*, but its consumers may be connected to any. With the tail, a
+//! consumer that has caught up is served without a message to the shard.
+//!
+//! A *feed* reads a tail for WebSocket subscribers. A *generation* is a version of a log's files, which compaction increases.
 //!
 //! ```text
 //!   shard's thread:  store ─► TailPublisher ─► PublishedTail ◄─ fetches and feeds of any thread

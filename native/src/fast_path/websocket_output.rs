@@ -1,5 +1,8 @@
-//! Collects one round's output for WebSocket clients (encoded frames, and batches left in ring memory) and sends it in a
-//! single call.
+//! Collects what native code sends to WebSocket clients, such as acknowledgements, pongs and the records pushed to subscribers.
+//! `send_buffered` then passes the output of all connections to the sockets in one call, which ends a *round*.
+//!
+//! Frame headers and small messages are encoded into one buffer. Batches that are still in a *ring*, the shared memory through
+//! which they were appended, are sent from there without a copy.
 
 use crate::io::{AlignedBuffer, SharedSlice};
 use crate::net::frame::websocket::write_header;
@@ -15,7 +18,8 @@ enum Source {
     Memory(SharedSlice),
 }
 
-/// The ring memory that it refers to must stay leased until it has been sent.
+/// The output of one round. The caller must hold a lease on the ring memory that it refers to, which keeps that memory from being
+/// reused, until the output has been sent.
 #[derive(Default)]
 pub struct Outgoing {
     queued: Vec<(ConnectionNumber, Source)>,
@@ -29,11 +33,13 @@ pub struct Outgoing {
 }
 
 impl Outgoing {
+    /// Queues the bytes that `write` appends, which must be whole WebSocket frames.
     pub fn send(&mut self, connection: ConnectionNumber, write: impl FnOnce(&mut Vec<u8>)) {
         let range = self.encode(write);
         self.queued.push((connection, Source::Encoded(range)));
     }
 
+    /// Queues one message for a subscriber: a head of its own, and a payload that several subscribers may share.
     pub fn push(&mut self, SocketPush { socket, head, payload }: &SocketPush) {
         let size = payload.as_ref().map_or(0, |payload| payload.size);
         self.send(*socket, |frame| match head {
@@ -61,8 +67,8 @@ impl Outgoing {
         from..self.encoded.len()
     }
 
-    /// Sends everything queued. Each connection that did not accept all of it is reported in `events` with the same event as
-    /// a later partial drain.
+    /// Sends everything queued. What a socket does not accept is buffered, and reported in `events` as a `NetEvent::Drained` with
+    /// the number of unsent bytes.
     pub fn send_buffered(&mut self, net: &mut Net, events: &mut VecDeque<NetEvent>) {
         if self.queued.is_empty() {
             return;
