@@ -163,7 +163,7 @@ export class GatewaySubsystem {
       cluster: this.watch,
       node: this.#nodeView(options),
       clock,
-      nextTurn: (callback, hasSteps) => (hasSteps ? setImmediate(callback) : loop.defer(callback)),
+      nextIteration: (callback, hasSteps) => (hasSteps ? setImmediate(callback) : loop.defer(callback)),
       copy: copierOf(options.onCopy),
       recordWork,
       connectionLimiter,

@@ -104,7 +104,7 @@ export class Producers {
   #acknowledgedInWindow = 0;
   #lastAcknowledgedUs = 0;
   #inFlightSize = 0;
-  #turn = 0;
+  #nextProducer = 0;
   #round = 0;
   /** The last time at which the buffer was known to be full. */
   #fullAtUs = 0;
@@ -272,7 +272,7 @@ export class Producers {
    */
   #append(timestamp: number, dueUs: number, isMeasured: boolean): void {
     const { batchSize, recordSize, delivery, keys, partitions } = this.#workload;
-    const producer = this.#producers[this.#turn] as Producer;
+    const producer = this.#producers[this.#nextProducer] as Producer;
     if (keys > 0 || producer.round !== this.#round) producer.cursor = (producer.cursor + 1) % (keys || partitions);
     producer.round = this.#round;
     const key = keys > 0 ? this.#keys[producer.cursor] : undefined;
@@ -294,7 +294,7 @@ export class Producers {
       this.#send(outbox);
       producer.round = -1;
     }
-    if (isFull || this.#rate > 0) this.#turn = (this.#turn + 1) % this.#producers.length;
+    if (isFull || this.#rate > 0) this.#nextProducer = (this.#nextProducer + 1) % this.#producers.length;
   }
 
   #openBatch(outbox: Outbox): OpenBatch {

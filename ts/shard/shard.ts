@@ -64,6 +64,10 @@ const consumerRequests: ReadonlySet<number> = new Set([
   requestKind.keyIndex,
 ]);
 
+/** Where the `followers` of a leader's extent have one follower's node ID and the end of its log. */
+const followerNodeIndex = (follower: number) => 2 * follower;
+const followerEndIndex = (follower: number) => 2 * follower + 1;
+
 export interface ShardPorts {
   readonly store: LogStore;
   readonly clock: Clock;
@@ -393,7 +397,7 @@ export class Shard implements LogEvents {
       const size = extent.size + (this.#keyIndexes.sizeOf(replica) ?? 0);
       if (!isLeader) return { topicId, partition, size };
       const lags = Array.from({ length: followers.length / 2 }, (_, at) => {
-        return [followers[2 * at] ?? 0, Math.max(0, logEnd - (followers[2 * at + 1] ?? 0))] as const;
+        return [followers[followerNodeIndex(at)] ?? 0, Math.max(0, logEnd - (followers[followerEndIndex(at)] ?? 0))] as const;
       });
       return { topicId, partition, size, lags };
     });

@@ -19,12 +19,12 @@ function newThread(settings: Partial<RequestSettings> = {}) {
   const [turns, events, errors, faults] = [[] as (() => void)[], [] as string[], [] as object[], [] as unknown[]];
   const view = { topics: () => [{ name: 't', partitions: new Array(1000) }] } as unknown as ClusterView;
   const log = { debug: () => undefined, info: () => undefined, error: (fields: object) => void errors.push(fields) };
-  const nextTurn = (turn: () => void) => void turns.push(turn);
+  const nextIteration = (turn: () => void) => void turns.push(turn);
   const allows: Authorizer['allows'] = ({ name }, { resourceType }) =>
     name === 'User:admin' || (name !== 'User:guest' && resourceType === 'topic');
   const authorizer = { isEnforced: true, allows } as Authorizer;
   const onFault = (error: unknown) => faults.push(error);
-  const scheduler = quietScheduler({ cluster: { view }, authorizer, clock, nextTurn, log, onFault }, settings);
+  const scheduler = quietScheduler({ cluster: { view }, authorizer, clock, nextIteration, log, onFault }, settings);
   const connect = (user: string) => {
     const requests: { name: string; elementsCount: number; work: () => unknown }[] = [];
     const connection = { heldCount: 0, decodedCount: 0, send };

@@ -301,7 +301,7 @@ test('a read that the quota does not allow keeps its place, and asks again only 
   const turns = { run: (work: () => unknown) => void work(), mustYield: false, continueLater: () => undefined };
   runSteps(
     turns,
-    scheduler.inTurn(flow, 100, () => true, read),
+    scheduler.whenScheduled(flow, 100, () => true, read),
     () => undefined,
   );
   expect([grants, quota.askedCount]).toEqual([[], 1]);

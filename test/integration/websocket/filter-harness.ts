@@ -228,7 +228,7 @@ export class FilterHarness {
       clock,
       deadlines,
     );
-    const turns = {
+    const stepQueue = {
       run: (work: () => unknown) => void work(),
       mustYield: alwaysYields,
       continueLater: (work: () => void) => void this.#paused.push(work),
@@ -239,7 +239,7 @@ export class FilterHarness {
       ...{ leaders, deadlines, tails: new Tails(), sendBudget: this.sendBudget },
       followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 2 ** 40, readsMax: 3 },
-      turns,
+      stepQueue,
       frame: (...push) => framer.push(...push),
     });
     this.tables = new Tables(this.subscriptions, quietLog, withoutStateTopics);

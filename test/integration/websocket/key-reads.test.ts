@@ -1,6 +1,6 @@
 // How clients share the threads of the key indexes, on a clock that the tests move. Every step takes 4 ms.
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { ok } from '@millrace/common/result';
 import { expect, test } from 'vitest';
 import { KeyReads, type KeyReadsPorts } from '../../../ts/gateway/partitions/key-reads.js';
@@ -83,12 +83,12 @@ function newNode() {
   /** Lets one index thread run for the time of this many steps. */
   const run = async (count: number, beforeStep: () => void = noop) => {
     for (let left = count; left > 0; left--) {
-      await nextTurn();
+      await nextIteration();
       beforeStep();
       clock.advance(stepMs);
       inFlight.shift()?.();
     }
-    await nextTurn();
+    await nextIteration();
   };
   return { connect, node: clientOf(nodeQueue(scheduler)), run, steps, logged, partitions };
 }

@@ -49,7 +49,7 @@ test('a lookup that compaction has overtaken catches up in the same turn, so it 
   const harness = new FilterHarness({ readSizeMax: 1, isCompacted: true });
   for (const key of ['a', 'k', 'b']) harness.write([{ key }]);
   harness.replaceBeforeRead(1, 'k', async () => undefined);
-  const inTurn = vi.spyOn(harness.tables.reads.all.readScheduler, 'inTurn');
+  const inTurn = vi.spyOn(harness.tables.reads.all.readScheduler, 'whenScheduled');
   const found = lookUp(harness);
   await harness.settle();
   expect(await found).toMatchObject({ value: { record: { offset: 3 } } });

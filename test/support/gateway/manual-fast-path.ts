@@ -61,7 +61,7 @@ export class ManualFastPath {
       countCaughtUp: () => undefined,
       countScanned: () => undefined,
       records: recordWork,
-      turns: { run: (work: () => unknown) => void work(), mustYield: false, continueLater: queueMicrotask },
+      stepQueue: { run: (work: () => unknown) => void work(), mustYield: false, continueLater: queueMicrotask },
       pushSizeMax: wanted.pushSizeMax,
       cursors: new Cursors(native, () => this.#schedule()),
     };

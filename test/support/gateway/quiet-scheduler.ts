@@ -14,7 +14,7 @@ export function quietScheduler(
 ): RequestScheduler {
   const defaults = {
     authorizer: { isEnforced: false, allows: () => true } as unknown as Authorizer,
-    nextTurn: setImmediate,
+    nextIteration: setImmediate,
     log: { debug: noop, info: noop, error: ({ error }: { readonly error?: unknown }) => raise(error) },
     count: { decoded: noop, yielded: noop, budgetFull: noop, limited: noop },
     onFault: raise,

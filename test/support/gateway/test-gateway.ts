@@ -146,7 +146,7 @@ export class TestGateway {
       cluster: this.cluster,
       clock: this.clock,
       copy: (target, at, source) => target.set(source, at),
-      nextTurn: setImmediate,
+      nextIteration: setImmediate,
       recordWork,
       connectionLimiter,
       kafka,

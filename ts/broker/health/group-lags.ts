@@ -91,7 +91,7 @@ interface Series {
   readonly times: number[];
   /** Where each partition without a committed offset ended when it was first seen. The group must read whatever follows. */
   firstEnds?: Map<number, number> | undefined;
-  lastTurnMs: number;
+  lastChosenMs: number;
   measuredAtMs: number;
   lag?: GroupLag;
 }
@@ -150,7 +150,7 @@ export class GroupLags {
       const { topicId, partitions = [] } = topicOf(each.topic) ?? {};
       if (topicId === undefined || ('topicId' in each && (each.topicId ?? topicId) !== topicId)) return [];
       const known = previous.get(seriesKey(each));
-      const series = known?.topicId === topicId ? known : { topicId, times: [], lastTurnMs: -1, measuredAtMs: 0 };
+      const series = known?.topicId === topicId ? known : { topicId, times: [], lastChosenMs: -1, measuredAtMs: 0 };
       this.#series.set(seriesKey(each), series);
       if (!('offsets' in each)) return [];
       const isComplete = each.isIdle || each.offsets.length === 2 * partitions.length;
@@ -297,7 +297,7 @@ function measure(commits: CurrentCommits, starts: Offsets, ends: Offsets): Measu
 /** The reads of the groups that have waited longest for their turn. */
 function timeLookups(measurements: readonly Measurement[], nowMs: number): readonly PendingLookup[] {
   const lookups: PendingLookup[] = [];
-  for (const { commits, series, behind } of measurements.toSorted((a, b) => a.series.lastTurnMs - b.series.lastTurnMs)) {
+  for (const { commits, series, behind } of measurements.toSorted((a, b) => a.series.lastChosenMs - b.series.lastChosenMs)) {
     if (lookups.length >= readsPerUpdateMax) break;
     for (const backlog of behind) {
       const { partition, offset, end } = backlog;
@@ -306,12 +306,12 @@ function timeLookups(measurements: readonly Measurement[], nowMs: number): reado
       const mayHaveAborted =
         !commits.isIdle && series.times[at + 2] !== end && nowMs - (series.times[at + 3] ?? 0) >= readAgainMs;
       if (knownMs !== undefined && !mayHaveAborted) continue;
-      series.lastTurnMs = nowMs;
+      series.lastChosenMs = nowMs;
       const onResult = (timestampMs: number) => {
         while (series.times.length < at) series.times.push(Number.NaN);
         series.times.splice(at, rowLength, offset, Math.min(timestampMs, knownMs ?? Infinity), end, nowMs);
         // The groups that a leader had no time for go first in the next update.
-        series.lastTurnMs = nowMs + 1;
+        series.lastChosenMs = nowMs + 1;
       };
       lookups.push({ topic: commits.topic, lookup: { topicId: series.topicId, partition, offset }, onResult });
     }

@@ -5,7 +5,7 @@
 // damages no later one. Nothing is synced: the files survive the death of the process, and a power cut may cost their last lines.
 
 import { appendFile, readFile, rename, stat } from 'node:fs/promises';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { slicesOf } from '@millrace/common/collections';
 import { tryParseJson } from '@millrace/common/json';
@@ -17,8 +17,8 @@ export interface LogLimits {
   readonly lineSizeMax: number;
 }
 
-/** The lines that are encoded or decoded in one turn of the event loop. */
-const linesPerTurn = 32;
+/** The lines that are encoded or decoded in one iteration of the event loop. */
+const linesPerIteration = 32;
 
 export class RotatingLog<Entry> {
   readonly #path: string;
@@ -61,13 +61,13 @@ export class RotatingLog<Entry> {
     this.#linesCount = current?.length ?? this.#limits.capacity;
     const lines = [...(old ?? ['']), ...(current ?? [''])].slice(-this.#limits.capacity);
     const loaded: Entry[] = [];
-    for (const slice of slicesOf(lines, linesPerTurn)) {
+    for (const slice of slicesOf(lines, linesPerIteration)) {
       for (const line of slice) {
         const json = line.slice(line.indexOf(' ') + 1);
         const entry = line.startsWith(`${crc32(json)} `) ? tryParseJson(json) : undefined;
         if (entry !== undefined && matches(this.#schema, entry)) loaded.push(entry);
       }
-      await nextTurn();
+      await nextIteration();
     }
     this.#entries = [...loaded, ...this.#entries].slice(-this.#limits.capacity);
     return lines.length - loaded.length;
@@ -94,7 +94,7 @@ export class RotatingLog<Entry> {
       );
       this.#linesCount = 0;
     }
-    const entries = this.#unsaved.slice(0, Math.min(linesPerTurn, capacity - this.#linesCount));
+    const entries = this.#unsaved.slice(0, Math.min(linesPerIteration, capacity - this.#linesCount));
     const lines = entries
       .map((entry) => JSON.stringify(entry))
       .map((json) => `\n${crc32(json)} ${json}`)

@@ -7,9 +7,9 @@ test('a worker that always has more work gets only a few ticks before the event 
   const loop = new TickLoop({ ...systemClock, monotonicMs: () => 1000 }, () => undefined);
   let ticksCount = 0;
   loop.add({ tick: () => ++ticksCount < 1000 }, []);
-  const turn = setImmediate();
+  const iteration = setImmediate();
   loop.wake();
-  await turn;
+  await iteration;
   expect(ticksCount).toBe(9);
   loop.stop();
 });
@@ -22,9 +22,9 @@ test('ticks that each take a long time do not count as a quiet thread', async ()
     return ++ticksCount < 1000;
   };
   loop.add({ tick }, []);
-  const turn = setImmediate();
+  const iteration = setImmediate();
   loop.wake();
-  await turn;
+  await iteration;
   expect(ticksCount).toBeLessThan(10);
   loop.stop();
 });

@@ -1,4 +1,4 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import { failed, ok } from '@millrace/common/result';
 import type { DriveState } from '@millrace/protocol/admin/cluster-status';
 import { expect, test } from 'vitest';
@@ -35,17 +35,17 @@ async function pausedMove(failure?: { readonly step: HandoverCall['step']; reado
       return ok(step === 'adopt' ? { ...name, handle: 1 } : undefined);
     },
     copyReplica: () => ({ source: 1, copyClosedSegments: done, copyRest: done, keep, withdraw, cancel: done }),
-    remove: (shard) => nextTurn().then(() => void events.push(`removed from shard ${shard}`)),
+    remove: (shard) => nextIteration().then(() => void events.push(`removed from shard ${shard}`)),
     onReady: () => undefined,
     recordDrive: () => undefined,
     onDriveMoveFailed: () => undefined,
   });
   cluster.onDelta = ({ touched }) => mover.review(touched);
   commit('drainDrive', { nodeId: 1, path: '/1', isDraining: true });
-  await nextTurn();
+  await nextIteration();
   const hosted = hostedPartition(cluster.image, cluster.image.topics.get(name.topicId) as TopicImage, 0);
   void mover.finish(0, hosted).then(() => events.push('ended'));
-  await nextTurn();
+  await nextIteration();
   const report = (...states: readonly DriveState[]) => commit('reportDrives', { ...cluster.run(1), drives: drivesIn(...states) });
   return { events, report, resume };
 }
@@ -53,7 +53,7 @@ async function pausedMove(failure?: { readonly step: HandoverCall['step']; reado
 test('when the drained drive fails, the cancelled copy is removed before the replica can start again on the same drive', async () => {
   const { events, report, resume } = await pausedMove();
   report('failed', 'online');
-  await nextTurn();
+  await nextIteration();
   resume();
   await expect.poll(() => events).toEqual(['removed from shard 1', 'ended']);
 });
@@ -61,7 +61,7 @@ test('when the drained drive fails, the cancelled copy is removed before the rep
 test.for(['stalled', 'full'] as const)('a move ends without waiting for a target drive that is %s', async (state) => {
   const { events, report } = await pausedMove();
   report('online', state);
-  await nextTurn();
+  await nextIteration();
   expect(events).toEqual(['ended']);
 });
 

@@ -255,7 +255,7 @@ export class ControlLinks {
       for (const link of links) link.tick(this.silentTicksMax, isWatched, isVoter);
       if (links.every(({ isQuiet }) => isQuiet && !isWatched)) this.#activeNodes.delete(nodeId);
     }
-    if (this.#ticks % routinePings.ticks === 0) this.#pingInTurn();
+    if (this.#ticks % routinePings.ticks === 0) this.#pingRoundRobin();
     for (const target of this.#unlinked) {
       const { isProven = false, silentTicks = 0 } = target.link ?? {};
       if (isProven || silentTicks >= aliveTicksMax) target.dropsLargePackets = !isProven;
@@ -269,7 +269,7 @@ export class ControlLinks {
     for (const link of this.all) link.close('this node is shutting down');
   }
 
-  #pingInTurn(): void {
+  #pingRoundRobin(): void {
     const targets = [...this.#targets.values()];
     for (let count = 0; count < routinePings.count; count++) targets[this.#routinePingsCount++ % targets.length]?.link?.ping();
   }

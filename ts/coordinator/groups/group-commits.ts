@@ -14,6 +14,10 @@ export interface GroupCommits extends GroupTopic {
   readonly dueOffsets?: Float64Array;
 }
 
+/** Where `GroupCommits.offsets` has the two numbers of a pair. */
+export const partitionIndex = (pair: number) => 2 * pair;
+export const offsetIndex = (pair: number) => 2 * pair + 1;
+
 /** What one shard reports for the lag metrics. */
 export interface ReportedCommits {
   readonly commits: readonly GroupCommits[];
@@ -44,8 +48,8 @@ export function currentOffsets(
   const offsets = new Float64Array(2 * current.length);
   const committedAtMs = new Float64Array(current.length);
   current.forEach(([partition, each], at) => {
-    offsets[2 * at] = partition;
-    offsets[2 * at + 1] = each.offset;
+    offsets[partitionIndex(at)] = partition;
+    offsets[offsetIndex(at)] = each.offset;
     committedAtMs[at] = each.committedAtMs;
   });
   return { topicId, offsets, committedAtMs };

@@ -139,11 +139,11 @@ export class ShardGroups implements GroupCoordinator {
         yield;
       }
     const chosen = this.#seriesSelector.choose(all);
-    const turnsCount = Math.ceil(chosen.filter(({ isIdle }) => isIdle).length / idlePerReport);
+    const reportsPerCycle = Math.ceil(chosen.filter(({ isIdle }) => isIdle).length / idlePerReport);
     const waiting: GroupTopic[] = [];
     this.#reportsCount += 1;
     for (const [index, { group, topic, isIdle, read }] of chosen.entries()) {
-      if (isIdle && (index + this.#reportsCount) % turnsCount !== 0) waiting.push({ group, topic, isIdle });
+      if (isIdle && (index + this.#reportsCount) % reportsPerCycle !== 0) waiting.push({ group, topic, isIdle });
       else commits.push({ group, topic, isIdle, ...read() });
       yield;
     }

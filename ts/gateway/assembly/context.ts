@@ -52,7 +52,7 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly cluster: ClusterWatch;
   readonly node: NodeView;
   readonly clock: SystemClock;
-  readonly nextTurn: SchedulerPorts['nextTurn'];
+  readonly nextIteration: SchedulerPorts['nextIteration'];
   readonly copy: CopyInto;
   readonly recordWork: RecordProcessor;
   readonly connectionLimiter: ConnectionLimiter;

@@ -40,12 +40,12 @@ export function createSharePartitions(context: ServerContext, events: QueueEvent
     routing,
     shard: ports.gateway,
     limits: hostLimitsWithin(settings.sharePartitionsSizeMax),
-    turns: { runInTurn: (work) => nodeQueue(scheduler).runInTurn(work) },
+    stepQueue: { runWhenScheduled: (work) => nodeQueue(scheduler).runWhenScheduled(work) },
     store: operations.groupRouting,
     tails,
     count: metrics.shareRecords,
     events,
-    deadLetters: new DeadLetterWriter({ ...operations, clock: ports.clock, scanner, turns: nodeQueue(scheduler), events }),
+    deadLetters: new DeadLetterWriter({ ...operations, clock: ports.clock, scanner, stepQueue: nodeQueue(scheduler), events }),
     configOf: (groupId) => routing.view.groupConfigOf(groupId),
   });
 }
@@ -75,7 +75,7 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
     countScanned: (size) => metrics.each.filterScanned.add(size),
     frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
     records: ports.recordWork,
-    turns: nodeQueue(scheduler),
+    stepQueue: nodeQueue(scheduler),
     pushSizeMax: limits.fetchSizeMax,
     cursors,
   });

@@ -30,7 +30,7 @@ import { registrySettingRoutes } from './registry/setting-routes.js';
 import { registrySubjectRoutes } from './registry/subject-routes.js';
 import { securityHeaders, text, upgradeRequired } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
-import { rejectedWith, serveInTurn, withinQuotas } from './scheduling.js';
+import { rejectedWith, serveWhenScheduled, withinQuotas } from './scheduling.js';
 import { staticFile } from './static.js';
 import { writeTransaction } from './write-transaction.js';
 
@@ -210,7 +210,7 @@ export class HttpHandler {
       return rejectedWith(failureAt(route.path, denial), operations.quotaEnforcer.limitsOf(caller.principal, '').meter);
     const context = { ...this.#ports, caller, access, rejection };
     const reply = await withinQuotas(context, route, request, (meter) =>
-      serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, (requests) => {
+      serveWhenScheduled(this.#scheduler, { principal: caller.principal, meter }, route, request, (requests) => {
         const lateness = deadlineFailure(operations.clock, Number(request.query.get('deadlineMs')));
         if (lateness !== undefined) return failureAt(route.path, lateness);
         return route.handle({ ...context, requests, records: this.#recordsFor(requests) }, request, path);

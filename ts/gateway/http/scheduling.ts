@@ -40,7 +40,7 @@ interface Client {
 }
 
 /** Serves a request under the rules of `RequestScheduler`. */
-export function serveInTurn(
+export function serveWhenScheduled(
   scheduler: RequestScheduler,
   client: Client,
   { path, quota }: Route,

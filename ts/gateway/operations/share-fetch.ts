@@ -173,6 +173,6 @@ export class ShareFetch {
   #send<T>(host: ShareHost, call: FetchCall, done: (response: Result<T, Failure>) => void): void {
     const send = () => host.send(call, (response) => queueMicrotask(() => done(response as Result<T, Failure>)));
     if (this.#requests === undefined || call.request.partitions.length <= immediatePartitionsMax) send();
-    else this.#requests.runInTurn(send);
+    else this.#requests.runWhenScheduled(send);
   }
 }

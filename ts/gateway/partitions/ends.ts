@@ -36,6 +36,7 @@ export interface TopicEnds {
 /** Where `TopicEnds.offsets` has a partition's two offsets. Rust reads the same array. */
 export const logStartIndex = (partition: number) => 2 * partition;
 export const lastStableIndex = (partition: number) => 2 * partition + 1;
+export const partitionAtIndex = (index: number) => index >> 1;
 
 /**
  * Five numbers for each partition: its index, leader epoch, log start, last stable offset, and the end of its committed records.

@@ -70,7 +70,7 @@ export function gatherBounded<Item, Output>(
     (item, report) => (isAborted ? report(undefined) : call(item, (result) => report(keep(result)))),
     (results) => {
       if (!isAborted) inRequest(done)(results as readonly Output[]);
-      queue?.runInTurn(() => {
+      queue?.runWhenScheduled(() => {
         for (const release of releases) release();
       });
     },

@@ -112,7 +112,7 @@ export class RequestQueue implements Holder {
   readonly #source: RequestSource;
   readonly #queued: QueuedRequest[] = [];
   /** Why the first queued request has not started. */
-  #state: 'ready' | 'awaiting-turn' | 'awaiting-source' | 'throttled' | 'closed' = 'ready';
+  #state: 'ready' | 'awaiting-scheduler' | 'awaiting-source' | 'throttled' | 'closed' = 'ready';
   /** The request whose handler is executing right now. */
   #handled: QueuedRequest | undefined;
   /** Set while a handler waits for its next turn. The following requests wait for it to return. */
@@ -168,7 +168,7 @@ export class RequestQueue implements Holder {
     if (this.#state === 'closed') this.close();
     else if (this.#state === 'ready' && !this.#isPaused && this.#queued.length === 1) {
       if (buffer === undefined || this.#scheduler.mayRunNow(this)) this.#advance();
-      else this.#awaitTurn('last');
+      else this.#awaitScheduler('last');
     }
     if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'throttled')) this.#copy(request);
   }
@@ -190,7 +190,7 @@ export class RequestQueue implements Holder {
   }
 
   resume(): void {
-    if (this.#state === 'awaiting-source') this.#awaitTurn('last');
+    if (this.#state === 'awaiting-source') this.#awaitScheduler('last');
   }
 
   /** Drops the requests that have not started. Those that have started run to their end. */
@@ -229,8 +229,8 @@ export class RequestQueue implements Holder {
     return result ?? failed(tooMuchElsewhere);
   }
 
-  #awaitTurn(place: 'first' | 'last'): void {
-    this.#state = 'awaiting-turn';
+  #awaitScheduler(place: 'first' | 'last'): void {
+    this.#state = 'awaiting-scheduler';
     this.#scheduler.add(this, () => this.#advance(), place);
   }
 
@@ -283,7 +283,7 @@ export class RequestQueue implements Holder {
     this.chargeElements(Math.min(decoded.elementsCount, limit) - exemptCount);
     request.decoded = decoded;
     if (request.release === undefined || !mustYield()) this.#start(request, decoded);
-    else this.#awaitTurn('first');
+    else this.#awaitScheduler('first');
   }
 
   /** Charges elements to the sender's `quota.request.element.rate`. */
@@ -303,7 +303,7 @@ export class RequestQueue implements Holder {
     const text = `delaying a large request, because the client has exceeded ${quota}`;
     log.info({ ...this.#logFields, delayMs: Math.ceil(delayMs) }, text, `large requests of ${this.sender}`);
     this.#state = 'throttled';
-    this.#cancelTimer = clock.after(delayMs, () => this.#awaitTurn('last'));
+    this.#cancelTimer = clock.after(delayMs, () => this.#awaitScheduler('last'));
     for (const request of [...this.#queued]) this.#copy(request);
   }
 
@@ -334,7 +334,7 @@ export class RequestQueue implements Holder {
       if (!this.#isPaused) finish(request);
     }
     if (this.#state !== 'ready' || this.#isPaused) return;
-    if (this.#queued.length > 0) this.#awaitTurn('last');
+    if (this.#queued.length > 0) this.#awaitScheduler('last');
     else this.#reportEmpty();
   }
 
@@ -442,9 +442,9 @@ export class RequestQueue implements Holder {
   }
 
   /**
-   * Like `run`, but waits for a turn with time left, and for the sender's waiting steps, such as those that encode a response.
+   * Like `run`, but waits until the thread has time left, and for the sender's waiting steps, such as those that encode a response.
    */
-  runInTurn(work: () => void): void {
+  runWhenScheduled(work: () => void): void {
     if (this.#scheduler.mayRunNow(this)) this.run(work);
     else this.#scheduler.add(this, () => this.run(work), 'last');
   }

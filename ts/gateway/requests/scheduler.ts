@@ -2,8 +2,9 @@
 //
 // Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
 //
-// 1. Requests get about 1 ms of each turn of the event loop. The others wait, and their senders take turns. A long loop over a
-//    request's items or a response's rows continues in a later turn (packages/common/src/stepwise.ts), after about 0.25 ms.
+// 1. Requests get about 1 ms of each iteration of the event loop. The others wait, and their senders are served round-robin. A
+//    long loop over a request's items or a response's rows continues in a later iteration (packages/common/src/stepwise.ts),
+//    after about 0.25 ms.
 // 2. Some steps, such as decoding and garbage collection, cannot be split. They take time in proportion to the elements, so the
 //    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further
 //    elements are charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
@@ -49,7 +50,7 @@ export interface SchedulerPorts {
   readonly authorizer: Authorizer;
   readonly clock: Clock;
   /** Runs a callback after the event loop's pending events. It may run sooner on a quiet thread if `hasSteps` is false. */
-  readonly nextTurn: (callback: () => void, hasSteps: boolean) => void;
+  readonly nextIteration: (callback: () => void, hasSteps: boolean) => void;
   readonly log: DebugLog;
   readonly count: RequestCounts;
   /** Ends the process. */
@@ -59,15 +60,15 @@ export interface SchedulerPorts {
 /** A request with at most this many elements never counts against `quota.request.element.rate`. */
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
-const turnMs = 1;
+const iterationMs = 1;
 /**
- * While this many senders wait, as after a failover, turns are longer. The rest of the event loop would otherwise take most of
- * the time.
+ * While this many senders wait, as after a failover, iterations are longer. The rest of the event loop would otherwise take
+ * most of the time.
  */
-const crowd = { sendersCount: 128, turnMs: 10 };
+const crowd = { sendersCount: 128, iterationMs: 10 };
 /**
- * How long a large request runs before other requests get the thread. It is short, because a produce request takes several turns
- * of the event loop and can wait this long in each.
+ * How long a large request runs before other requests get the thread. It is short, because a produce request takes several
+ * iterations of the event loop and can wait this long in each.
  */
 const sliceMs = 0.25;
 /** Below the 30 s after which most clients give up on a request. */
@@ -105,16 +106,16 @@ export class RequestScheduler {
   readonly subscribed: SenderBudget;
   readonly serialOperations = new SerialTasks(1024);
   /**
-   * The steps that wait for a turn, by sender. The first sender is next. Users, clients before their login and visitors have a
-   * map each. The maps take turns too, so thousands of visitors delay a user no more than one does.
+   * The steps that wait to run, by sender. The first sender is next. Users, clients before their login and visitors have a
+   * map each. The maps are served round-robin too, so thousands of visitors delay a user no more than one does.
    */
   readonly #steps: readonly [StepsBySender, StepsBySender, StepsBySender] = [new Map(), new Map(), new Map()];
   #nextMap = 0;
-  #turnMs = turnMs;
+  #iterationMs = iterationMs;
   readonly #elementQuotas: SharedTable;
   #usedMs = 0;
-  #isTurnScheduled = false;
-  /** Set when a request has given up the thread, which ends the steps of this turn. */
+  #isIterationScheduled = false;
+  /** Set when a request has given up the thread, which ends the steps of this iteration. */
   #hasYielded = false;
 
   constructor(settings: RequestSettings, ports: SchedulerPorts) {
@@ -141,14 +142,14 @@ export class RequestScheduler {
     return this.settings.elementsMax * responseSizePerElement;
   }
 
-  /** Whether a step that has run for `runningMs` may go on in this turn. */
+  /** Whether a step that has run for `runningMs` may go on in this iteration. */
   hasTime(runningMs = 0): boolean {
-    return runningMs < sliceMs * (this.#turnMs / turnMs) && this.#usedMs + runningMs < this.#turnMs;
+    return runningMs < sliceMs * (this.#iterationMs / iterationMs) && this.#usedMs + runningMs < this.#iterationMs;
   }
 
   /** While a crowd waits, the thread has no time to spare. */
   get isCrowded(): boolean {
-    return this.#turnMs > turnMs;
+    return this.#iterationMs > iterationMs;
   }
 
   mayRunNow(client: Client): boolean {
@@ -164,11 +165,11 @@ export class RequestScheduler {
   }
 
   /**
-   * Records the time that a request has used. Only a new turn resets it, and none is scheduled until half of the time is used.
+   * Records the time that a request has used. Only a new iteration resets it. None is scheduled until half of it is used.
    */
   spend(durationMs: number): void {
     this.#usedMs += durationMs;
-    if (this.#usedMs >= turnMs / 2) this.#scheduleTurn();
+    if (this.#usedMs >= iterationMs / 2) this.#scheduleIteration();
   }
 
   /** A step that continues a request goes first, so that a sender builds one large response at a time. */
@@ -179,26 +180,26 @@ export class RequestScheduler {
     else steps.push(step);
     this.#stepsOf(client).set(client.sender, steps);
     this.ports.count.yielded();
-    this.#scheduleTurn();
+    this.#scheduleIteration();
   }
 
-  #scheduleTurn(): void {
-    if (this.#isTurnScheduled) return;
-    this.#isTurnScheduled = true;
-    this.ports.nextTurn(() => this.#takeTurn(), this.#sendersCount > 0);
+  #scheduleIteration(): void {
+    if (this.#isIterationScheduled) return;
+    this.#isIterationScheduled = true;
+    this.ports.nextIteration(() => this.#runIteration(), this.#sendersCount > 0);
   }
 
-  #takeTurn(): void {
-    // The sockets may not have been polled since a request overran the turn in which it arrived. The steps then wait once more.
+  #runIteration(): void {
+    // The sockets may not have been polled since a request overran the iteration in which it arrived. The steps then wait again.
     const isCrowded = this.#sendersCount >= crowd.sendersCount;
-    const hasOverrun = this.#usedMs > turnMs && !isCrowded;
-    this.#turnMs = isCrowded ? crowd.turnMs : turnMs;
+    const hasOverrun = this.#usedMs > iterationMs && !isCrowded;
+    this.#iterationMs = isCrowded ? crowd.iterationMs : iterationMs;
     this.#usedMs = 0;
     if (!hasOverrun) this.#runSteps(isCrowded);
     // A new request of a sender without a backlog starts at once.
     this.#usedMs = 0;
-    this.#isTurnScheduled = false;
-    if (this.#sendersCount > 0) this.#scheduleTurn();
+    this.#isIterationScheduled = false;
+    if (this.#sendersCount > 0) this.#scheduleIteration();
   }
 
   #runSteps(isCrowded: boolean): void {

@@ -28,7 +28,7 @@ export interface DeadLetterPorts {
   readonly commands: Pick<ClusterCommands, 'createTopic'>;
   readonly produce: Pick<Produce, 'start' | 'batchSizeMax'>;
   readonly scanner: Scanner;
-  readonly turns: StepQueue;
+  readonly stepQueue: StepQueue;
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   readonly events: Pick<QueueEvents, 'onWriteFailed' | 'onNotCopied'>;
 }
@@ -95,13 +95,13 @@ export class DeadLetterWriter {
    * are none. A share partition has one request at a time, which bounds the number of waiting requests.
    */
   write(request: DeadLetterRequest, done: (written: readonly ArchivingRange[]) => void): void {
-    const { routing, turns } = this.#ports;
+    const { routing, stepQueue } = this.#ports;
     this.#byTopic.add(routing.view.groupConfigOf(request.groupId).deadLetterTopic ?? '', (next) => {
       const finish = (written: readonly ArchivingRange[]) => {
         queueMicrotask(next);
         done(written);
       };
-      runSteps(turns, this.#attempt(request, finish), () => finish([]));
+      runSteps(stepQueue, this.#attempt(request, finish), () => finish([]));
     });
   }
 

@@ -27,7 +27,7 @@ export interface SharePartitionsPorts extends SharePartitionPorts {
   readonly limits: HostLimits;
   readonly log: Pick<DebugLog, 'info'>;
   /** Schedules the large calls that are not part of a request on this thread. */
-  readonly turns: Pick<RequestQueue, 'runInTurn'>;
+  readonly stepQueue: Pick<RequestQueue, 'runWhenScheduled'>;
 }
 
 /** Beyond these limits, fetches that would add to them get no records and keep retrying. */
@@ -108,7 +108,7 @@ export class SharePartitions implements ShareHost {
 
   #run({ partitions }: Request<'acquire' | 'wait'>, work: Stepwise): void {
     if (partitions.length <= immediatePartitionsMax) runToEnd(work);
-    else (runningQueue() ?? this.#ports.turns).runInTurn(() => runInSteps(work));
+    else (runningQueue() ?? this.#ports.stepQueue).runWhenScheduled(() => runInSteps(work));
   }
 
   /** Acquires from one partition after the other, until a limit is reached. */

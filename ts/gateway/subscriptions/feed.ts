@@ -28,7 +28,7 @@ export interface FeedMember {
   /** The offsets from its first start to the partition's end at that time. */
   readonly history: { readonly from: Offset; readonly until: Offset };
   /** The request queue of the reader's client. */
-  readonly turns: StepQueue | undefined;
+  readonly stepQueue: StepQueue | undefined;
   /** Called when the feed has opened and knows the partition's offsets. */
   onOpened(): void;
   fail(failure: Failure): void;
@@ -48,7 +48,7 @@ export interface FeedPorts {
   readonly tails: Tails;
   readonly scanner: Scanner;
   readonly keyReads: Pick<KeyReads, 'step'>;
-  readonly turns: StepQueue;
+  readonly stepQueue: StepQueue;
   readonly clock: Clock;
   readonly pushSizeMax: number;
   findReplica(topic: string, partition: number): Result<RoutedPartition, Failure>;

@@ -38,7 +38,7 @@ export class FilteredFeed extends Feed {
     const finish = (end: ScanEnd) => {
       if (this.isOpen) cursors.change().endFeedRead(this.id, end.kind !== 'done');
     };
-    runSteps(this.ports.turns, this.#scan(cursors.native.scanForFeed(this.id), isWanted, finish), () => this.fail(internal));
+    runSteps(this.ports.stepQueue, this.#scan(cursors.native.scanForFeed(this.id), isWanted, finish), () => this.fail(internal));
   }
 
   override readFor(reader: FeedMember, sizeMax: number, done: (result: Result<CatchUpRead, Failure>) => void): void {
@@ -56,7 +56,7 @@ export class FilteredFeed extends Feed {
       (end) => respondOnce(this.#resultOf(reader, scan, end)),
       this.#selectFor(reader, sizeMax),
     );
-    runSteps(reader.turns ?? this.ports.turns, steps, () => respondOnce(failed(internal)));
+    runSteps(reader.stepQueue ?? this.ports.stepQueue, steps, () => respondOnce(failed(internal)));
   }
 
   /** The key index has no headers. With a filter on those, it therefore cannot choose the samples. */

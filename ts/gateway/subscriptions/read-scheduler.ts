@@ -35,10 +35,10 @@ export class ReadScheduler {
   }
 
   /**
-   * Runs `read` in the connection's turn, once its quotas allow that, with up to `sizeMax` bytes of send memory. If the connection
+   * Runs `read` when the connection is next and its quotas allow that, with up to `sizeMax` bytes of send memory. If the connection
    * closes first, or the read is no longer wanted, the steps never continue.
    */
-  *inTurn<T>(flow: Flow, sizeMax: number, needsRead: () => boolean, read: (granted: number) => Steps<T>): Steps<T> {
+  *whenScheduled<T>(flow: Flow, sizeMax: number, needsRead: () => boolean, read: (granted: number) => Steps<T>): Steps<T> {
     const sizeWanted = () => (flow.quota?.mayPush(true) === false ? 0 : sizeMax);
     const granted = yield* waitFor<number>((done) => this.request(flow, { needsRead, sizeWanted, sizeMin: 0, read: done }));
     try {

@@ -69,7 +69,7 @@ export interface ReaderOwner {
   readonly outlet: Outlet;
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
-  readonly turns: StepQueue | undefined;
+  readonly stepQueue: StepQueue | undefined;
   /** Whether the subscribe response has been sent, so that pushes may follow. */
   readonly isStarted: boolean;
   push(push: Push): void;
@@ -148,8 +148,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     return this.subscription.selection !== undefined;
   }
 
-  get turns(): StepQueue | undefined {
-    return this.subscription.turns;
+  get stepQueue(): StepQueue | undefined {
+    return this.subscription.stepQueue;
   }
 
   /** The end of the partition when the reader last started. */

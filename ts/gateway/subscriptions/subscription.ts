@@ -102,7 +102,7 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
   readonly isTagged: boolean;
-  readonly turns: StepQueue | undefined;
+  readonly stepQueue: StepQueue | undefined;
   readonly nativeId: number;
   readonly outlet: Outlet;
   isStarted = false;
@@ -135,7 +135,7 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
     this.isolation = request.isolation ?? 'read_uncommitted';
     this.selection = request.selection;
     this.isTagged = isTagged(request);
-    this.turns = runningQueue();
+    this.stepQueue = runningQueue();
     this.outlet = owner.outlet;
     this.nativeId = openNative(request, owner);
     this.#owner = owner;

@@ -43,7 +43,7 @@ export interface SubscriptionsOptions {
   readonly cursors: Cursors;
   readonly pushSizeMax: number;
   /** Runs the work that serves all subscribers of a partition. */
-  readonly turns: FeedPorts['turns'];
+  readonly stepQueue: FeedPorts['stepQueue'];
   readonly sendBudget: SendBudget;
   readonly deadlines: Deadlines;
   /** The shard of this thread. */

@@ -249,7 +249,7 @@ class Page {
     const { topic, flow } = this.#request;
     const query = { topic, keys: filter.keys, pass, sizeMax: readSize, needsHistory: true, ignoresTombstones: true, isWanted };
     for (let scannedSize = 0; ;) {
-      const end = yield* reads.all.readScheduler.inTurn(flow, readSize, isWanted, () => reads.run(scan, query));
+      const end = yield* reads.all.readScheduler.whenScheduled(flow, readSize, isWanted, () => reads.run(scan, query));
       if (typeof end === 'object' && !isTemporary(end)) return failed(end);
       yield* reads.pauseAfter(end);
       if (!isWanted()) return failed(timedOut);

@@ -18,7 +18,7 @@
 // - `writeId` is the `write-id` header of a conditional write's record. After a lost acknowledgement, the writer asks for the
 //   record with that ID, to learn whether it was stored. The map knows no headers, so such a question needs a search.
 // - A turn (`ports.turns`) is a period in which one client updates a key while other updates of it wait. This file only reports
-//   whether one is taken, as `isContended`. `askInTurn` and `feedPorts.turns` are unrelated: they schedule work.
+//   whether one is taken, as `isContended`. `askForClient` and `feedPorts.stepQueue` are unrelated: they schedule work.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -108,7 +108,7 @@ export class KeyOwner implements KeyHost {
   }
 
   /** Like `ask`, for a client's request, which is queued fairly among other clients' and charged for the leader's work. */
-  askInTurn(routed: RoutedPartition, question: KeyQuestion, done: Done): void {
+  askForClient(routed: RoutedPartition, question: KeyQuestion, done: Done): void {
     this.#ports.keyReads.atLeader(routed, (respond) => this.ask(routed, question, respond), done);
   }
 
@@ -125,7 +125,7 @@ export class KeyOwner implements KeyHost {
     const run = function* () {
       done(yield* search.run());
     };
-    runSteps(this.#reads.all.feedPorts.turns, run(), () => done(failed({ error: 'internal' })));
+    runSteps(this.#reads.all.feedPorts.stepQueue, run(), () => done(failed({ error: 'internal' })));
   }
 }
 

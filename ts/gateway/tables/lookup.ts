@@ -47,7 +47,7 @@ export interface LookupRequest extends TopicRequest, Pick<KeyQuestion, 'skipsVal
 
 type Outcome = Result<KeyState, Failure>;
 
-const partitionsPerTurn = 16;
+const partitionsPerRead = 16;
 /** With 100 ms for each, a lookup waits about 2 s for a transaction that hides its key. */
 const hiddenWaitsMax = 20;
 
@@ -106,7 +106,7 @@ function* askLeader(
   const routed = leaders.find(name, partition);
   const question = { key: byteString(key), keyTtlMs, skipsValue, writeId, from };
   const ask = (done: (result: Result<KeyAnswer, Failure>) => void) =>
-    routed.ok ? keys.askInTurn(routed.value, question, done) : done(routed);
+    routed.ok ? keys.askForClient(routed.value, question, done) : done(routed);
   const result = yield* waitFor<Result<KeyAnswer, Failure>>((done) => leaders.whileSyncing(ask, done, filterSize(read.filter)));
   if (!result.ok || !routed.ok) return result.ok ? undefined : result;
   const answer = result.value;
@@ -162,7 +162,7 @@ class ScanOfPartitions {
     const { reads, isWanted } = this.#read;
     this.#startPass(ends.value, 0);
     for (let waitsCount = 0; isWanted();) {
-      const end = yield* reads.all.readScheduler.inTurn(this.#request.flow, keyReadSize, isWanted, () =>
+      const end = yield* reads.all.readScheduler.whenScheduled(this.#request.flow, keyReadSize, isWanted, () =>
         this.#readSome(ends.value),
       );
       if (end === 'all-read') {
@@ -185,9 +185,9 @@ class ScanOfPartitions {
     this.#until = this.#hiddenNext = offsets[lastStableIndex(partition)] ?? 0;
   }
 
-  /** Reads on until a partition needs more than one scan, or `partitionsPerTurn` have been read. */
+  /** Reads on until a partition needs more than one scan, or `partitionsPerRead` have been read. */
   *#readSome(ends: TopicEnds): Steps<LatestEnd | 'all-read'> {
-    for (let count = 0; count < partitionsPerTurn && this.#read.isWanted(); count++) {
+    for (let count = 0; count < partitionsPerRead && this.#read.isWanted(); count++) {
       const [{ partition }, until] = [this.#pass, this.#until];
       const committedEnd = ends.hiddenEnds.get(partition) ?? ends.offsets[lastStableIndex(partition)] ?? 0;
       if (this.#hiddenNext < committedEnd) return yield* this.#scanHidden(committedEnd);
@@ -198,7 +198,7 @@ class ScanOfPartitions {
       // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
       const [last, newest] = [this.#last, this.#newest];
       if (last && (!newest || last.timestamp >= newest.timestamp)) this.#newest = last;
-      if (2 * (partition + 1) === ends.offsets.length) return 'all-read';
+      if (partition + 1 === ends.topic.partitions.length) return 'all-read';
       this.#startPass(ends, partition + 1);
     }
     return 'done';

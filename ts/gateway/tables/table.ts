@@ -49,7 +49,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
   readonly partitions = noPartitions;
   readonly #view: TopicView;
   readonly #owner: ConnectionSubscriptions;
-  readonly #turns = runningQueue();
+  readonly #stepQueue = runningQueue();
   readonly #onFailed: TableRequest['onFailed'];
   readonly #release: (() => void) | undefined;
   /** The partition that was read last. A backfill reads one after the other. */
@@ -121,14 +121,14 @@ export class Table implements OpenSubscription, CursorEventTarget {
 
   onEvent({ message }: CursorEvent): void {
     if (message !== undefined) this.#owner.send(message);
-    else runSteps(this.#turns ?? this.#owner.ports.feedPorts.turns, this.#read(), () => this.fail({ error: 'internal' }));
+    else runSteps(this.#stepQueue ?? this.#owner.ports.feedPorts.stepQueue, this.#read(), () => this.fail({ error: 'internal' }));
   }
 
   *#read(): Steps {
     const { flow, ports } = this.#owner;
     const sizeMax = Math.max(pageSize.min, Math.min(pageSize.max, flow.quota?.pushSizeMax ?? pageSize.max));
     do {
-      const end = yield* ports.readScheduler.inTurn(flow, sizeMax, this.#isOpen, (granted) => this.#readPage(granted));
+      const end = yield* ports.readScheduler.whenScheduled(flow, sizeMax, this.#isOpen, (granted) => this.#readPage(granted));
       if (typeof end === 'object' && !isTemporary(end)) return this.fail(end);
       yield* this.#view.ports.reads.pauseAfter(end);
     } while (this.#unfinished !== undefined && this.#isOpen());

@@ -6,7 +6,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { RecordFilter } from '@millrace/protocol/record-filter';
 import type { TopicRoute } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
-import type { TopicEnds } from '../partitions/ends.js';
+import { partitionAtIndex, type TopicEnds } from '../partitions/ends.js';
 import { runningQueue } from '../requests/queue.js';
 import type { Flow } from '../subscriptions/backpressure.js';
 import { filterSize } from '../subscriptions/selection.js';
@@ -64,7 +64,7 @@ export class TopicRead<T> {
     };
     const giveUp = () => read.#finish(failed(timedOut));
     read.#cleanUps.push(reads.all.leaders.clock.after(timeoutMs, giveUp), read.#queue?.whenClosed(giveUp));
-    runSteps(read.#queue ?? reads.all.feedPorts.turns, run(), () => read.#finish(failed({ error: 'internal' })));
+    runSteps(read.#queue ?? reads.all.feedPorts.stepQueue, run(), () => read.#finish(failed({ error: 'internal' })));
   }
 
   private constructor(
@@ -97,7 +97,7 @@ export class TopicRead<T> {
       const found = yield* waitFor<Result<TopicEnds, Failure>>((done) =>
         all.leaders.readCurrent(() => lookUp(done), done, filterSize(this.filter)),
       );
-      if (!found.ok || !found.value.offsets.some((offset, at) => offset < 0 && isNeeded(at >> 1))) return found;
+      if (!found.ok || !found.value.offsets.some((offset, at) => offset < 0 && isNeeded(partitionAtIndex(at)))) return found;
       if (all.leaders.isDraining) return failed(noLeader);
       yield* this.reads.pauseAfter(noLeader);
     }

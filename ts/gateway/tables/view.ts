@@ -246,9 +246,9 @@ export class TopicView implements CursorEventTarget {
     const { topic, offsets } = ends;
     this.#backdate(ends);
     this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic), offsets);
-    for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
+    for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[logStartIndex(pass.partition)] ?? 0);
     for (const route of topic.partitions.slice(this.#partitions.length)) {
-      const pass = new PartitionPass(route.partition, Math.max(0, offsets[2 * route.partition] ?? 0));
+      const pass = new PartitionPass(route.partition, Math.max(0, offsets[logStartIndex(route.partition)] ?? 0));
       const partition = { pass, logEpoch: logEpochOf(route), feed: undefined, wait: undefined };
       this.#partitions.push(partition);
       if (!this.#tryFollow(partition)) this.#waitForReplica(partition);
@@ -363,7 +363,7 @@ class ViewFeed extends Feed {
 
   protected override readForAll(): void {
     if (this.#hasReadFailed) this.#view.failing.add(this.pass.partition);
-    this.#view.readSlots.reserve(1, () => runSteps(this.ports.turns, this.#read(), () => this.fail({ error: 'internal' })));
+    this.#view.readSlots.reserve(1, () => runSteps(this.ports.stepQueue, this.#read(), () => this.fail({ error: 'internal' })));
   }
 
   *#read(): Steps {

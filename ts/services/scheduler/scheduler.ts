@@ -1,7 +1,7 @@
 // The scheduler's loop, which stores jobs and appends each to its topic when it is due. It runs on the node that leads
 // __scheduled_jobs. docs/internals/scheduler.md follows a job through a failover.
 //
-// Each iteration (`#turn`) reads the rows of the waiting requests and of the due jobs, decides, and appends the changed rows.
+// Each iteration (`#iterate`) reads the rows of the waiting requests and of the due jobs, decides, and appends the changed rows.
 // Only then does it respond and send. Say job `a` is due at 13:00, and a request to cancel it is waiting. The iteration applies
 // the request first, so it finds `a` deleted and sends nothing. One iteration later, the request would be too late and return
 // false.
@@ -44,7 +44,7 @@ interface Request {
 }
 
 /** One iteration takes about this many bytes of requests, and as many of due jobs. */
-const turnSize = 512 << 10;
+const iterationSize = 512 << 10;
 /** Estimated bytes of bookkeeping for each job, on top of its record. */
 const jobSize = 512;
 const waitingSizeMax = 64 << 20;
@@ -64,7 +64,7 @@ export class Scheduler implements SchedulerService {
   readonly #topics = new Map<TopicId, TopicJobs>();
   readonly #requests: Request[] = [];
   /** Resolves when the next iteration of `run` has stored its changes. */
-  #turnEnded = Promise.withResolvers<void>();
+  #iterationEnded = Promise.withResolvers<void>();
   #wakeUp = Promise.withResolvers<void>();
   #waitingSize = 0;
   /** The latest time that this scheduler has seen. */
@@ -86,10 +86,10 @@ export class Scheduler implements SchedulerService {
       this.#recheckPaused().catch((error) => this.stop(error));
       while (!signal.aborted) {
         this.#wakeUp = Promise.withResolvers<void>();
-        const ended = this.#turnEnded;
-        this.#turnEnded = Promise.withResolvers<void>();
+        const ended = this.#iterationEnded;
+        this.#iterationEnded = Promise.withResolvers<void>();
         const hasLoaded = await this.#load(rows);
-        await this.#turn(rows);
+        await this.#iterate(rows);
         ended.resolve();
         if (signal.aborted) break;
         const cancel = this.#ports.clock.after(this.#sleepMs(), this.#wakeUp.resolve);
@@ -139,7 +139,7 @@ export class Scheduler implements SchedulerService {
 
   async describe({ topicId }: JobTopic): Promise<Schedule> {
     for (;;) {
-      await this.#nextTurn();
+      await this.#nextIteration();
       const jobs = this.#topics.get(topicId);
       if (jobs === undefined) return { count: 0, next: [] };
       const { count, timers, paused, sender } = jobs;
@@ -153,9 +153,9 @@ export class Scheduler implements SchedulerService {
     }
   }
 
-  #nextTurn(): Promise<void> {
+  #nextIteration(): Promise<void> {
     this.#wakeUp.resolve();
-    return this.#unlessStopped(this.#turnEnded.promise);
+    return this.#unlessStopped(this.#iterationEnded.promise);
   }
 
   #unlessStopped<T>(promise: Promise<T> | T): Promise<T> {
@@ -225,7 +225,7 @@ export class Scheduler implements SchedulerService {
     return other !== undefined;
   }
 
-  async #turn(rows: Rows): Promise<void> {
+  async #iterate(rows: Rows): Promise<void> {
     const requests = this.#takeRequests();
     const due = await Promise.all(
       this.#takeDue().map(async ([jobs, timers]) => [jobs, await this.#admit(jobs, timers)] as const),
@@ -307,7 +307,7 @@ export class Scheduler implements SchedulerService {
 
   #takeRequests(): readonly Request[] {
     let [count, size] = [0, 0];
-    while (count < this.#requests.length && size < turnSize) size += this.#requests[count++]?.size ?? 0;
+    while (count < this.#requests.length && size < iterationSize) size += this.#requests[count++]?.size ?? 0;
     this.#waitingSize -= size;
     return this.#requests.splice(0, count);
   }
@@ -316,7 +316,7 @@ export class Scheduler implements SchedulerService {
     const due: [TopicJobs, readonly Timer[]][] = [];
     let size = 0;
     for (const jobs of [...this.#topics.values()]) {
-      const timers = size < turnSize ? jobs.due(routeOf(this.#ports, jobs.topic), this.#nowMs) : [];
+      const timers = size < iterationSize ? jobs.due(routeOf(this.#ports, jobs.topic), this.#nowMs) : [];
       if (timers.length === 0) continue;
       due.push([jobs, timers]);
       size += timers.reduce((sum, timer) => sum + jobSize + timer.size, 0);
@@ -373,7 +373,7 @@ export class Scheduler implements SchedulerService {
   #send(jobs: TopicJobs, batches: readonly OutgoingBatch[]): void {
     const replace = (others: readonly OutgoingBatch[]) => {
       jobs.replacement = others;
-      return this.#nextTurn();
+      return this.#nextIteration();
     };
     const onEnded = () => {
       jobs.sending = undefined;

@@ -23,10 +23,10 @@ interface Slot<T> {
 
 /**
  * A full cache keeps a value that was used this recently, so that readers take turns instead of evicting each other's downloads.
- * A slow reader's turn ends after `turnMsMax`.
+ * A slow reader's value is kept for at most `protectedMsMax`.
  */
 const protectedMs = 5000;
-const turnMsMax = 30_000;
+const protectedMsMax = 30_000;
 /** A value that is unused for this long has lost its reader. */
 const idleMs = 30_000;
 const retryMs = 1000;
@@ -57,8 +57,8 @@ export class DownloadCache<T> {
   /** Never waits. Fails as pending while the download runs or there is no space for it. */
   get(download: Download<T>): Result<T, Failure> {
     const nowMs = this.#clock.monotonicMs();
-    const hasHadTurn = (slot: Slot<T>) => nowMs - touchedMs(slot) >= protectedMs || nowMs - slot.loadedMs >= turnMsMax;
-    const hasSpace = () => this.#evict(download.size, isSpare) || this.#evict(download.size, hasHadTurn);
+    const hasHadItsTime = (slot: Slot<T>) => nowMs - touchedMs(slot) >= protectedMs || nowMs - slot.loadedMs >= protectedMsMax;
+    const hasSpace = () => this.#evict(download.size, isSpare) || this.#evict(download.size, hasHadItsTime);
     const slot = this.#slots.get(download.key) ?? (hasSpace() ? this.#add(download) : undefined);
     if (slot === undefined) return pending;
     this.#slots.delete(download.key);

@@ -154,7 +154,7 @@ export class Tail {
     if (JSON.stringify(this.#filter.keys) !== previousKeys) this.#consumer?.setFilter(this.#filter.keys);
     const received = this.#liveRows.count;
     this.rows.clear();
-    for (const row of this.#liveRows.toArray()) if (this.#passesFilter(row)) this.rows.push(row);
+    for (const row of this.#liveRows.toArray()) if (this.#matchesFilter(row)) this.rows.push(row);
     this.#pendingCounts = { ...noCounts, received, matched: this.rows.count, shown: this.rows.count };
     this.#scheduleRender();
   }
@@ -222,7 +222,7 @@ export class Tail {
       if (isFiltered) await this.#loadSchemas(rows.map(sourceOf));
       if (generation !== this.#generation) return undefined;
       end.search.accept(page);
-      const kept = isFiltered ? rows.filter((row) => this.#passesFilter(row)) : rows;
+      const kept = isFiltered ? rows.filter((row) => this.#matchesFilter(row)) : rows;
       if (this.#consumer !== undefined) for (const row of rows) this.#liveRows.unshift(row);
       if (direction === 'forward') this.#noteMissingOffset(page);
       for (const row of kept) this.rows[direction === 'forward' ? 'push' : 'unshift'](row);
@@ -305,7 +305,7 @@ export class Tail {
     if (!this.#filter.isEmpty) await loading;
   }
 
-  #passesFilter(row: Row): boolean {
+  #matchesFilter(row: Row): boolean {
     return row.kind === 'event' || this.#filter.matches(sourceOf(row), this.decoder);
   }
 

@@ -75,7 +75,7 @@ export class Leader {
         node: { produceRejection: () => undefined },
       }),
       scanner: new Scanner(recordWork),
-      turns: { run: (work) => void work(), mustYield: false, continueLater: (work) => work() },
+      stepQueue: { run: (work) => void work(), mustYield: false, continueLater: (work) => work() },
       clock,
       events: this.events,
     });
@@ -93,7 +93,7 @@ export class Leader {
       onException: (fields, error) => world.onException(fields, error),
       configOf: () => world.config,
       limits,
-      turns: { runInTurn: (work) => work() },
+      stepQueue: { runWhenScheduled: (work) => work() },
       log: { info: (_, text) => this.logged.push(text) },
     });
     this.shares = new Shares({ leaders, deadlines, hosts: [this.host] }, false);

@@ -158,12 +158,12 @@ export class Search {
 
   #listOffsets(partitions: readonly number[], at: Start): Outcome<ListedOffsets> {
     const request = { topic: this.#topic.name, partitions, at, isolation: this.#isolation };
-    return this.#inTurn((done) => listOffsets(this.#context.operations.leaders, request, done));
+    return this.#whenScheduled((done) => listOffsets(this.#context.operations.leaders, request, done));
   }
 
-  /** Runs an operation as part of the request, so that it waits for the client's turn and its time is charged to the client. */
-  #inTurn<T>(operation: (done: (result: Result<T, Failure>) => void) => void): Outcome<T> {
-    return new Promise((resolve) => this.#context.requests.runInTurn(() => operation(resolve)));
+  /** Runs an operation as part of the request, so that it waits for the request scheduler and its time is charged to the client. */
+  #whenScheduled<T>(operation: (done: (result: Result<T, Failure>) => void) => void): Outcome<T> {
+    return new Promise((resolve) => this.#context.requests.runWhenScheduled(() => operation(resolve)));
   }
 
   /** Reports that the rest of a partition is not searched. Returns false if the request must fail instead. */
@@ -322,7 +322,7 @@ export class Search {
         // The batches are in shard memory that is valid only during this callback.
         done(ok({ batches: concatBytes(batches.parts), start: Math.min(batches.base, offset), end: batches.next }));
       });
-    return this.#inTurn((done) => operations.leaders.withLeader(position, attempt, done));
+    return this.#whenScheduled((done) => operations.leaders.withLeader(position, attempt, done));
   }
 
   #skipRemoved(lane: Lane, logStart: number): undefined {
@@ -341,7 +341,7 @@ export class Search {
     const { baseOffset: before, firstTimestamp, maxTimestamp, recordsCount, isControl } = first.value;
     const fromMs = recordsCount === 0 || isControl ? 0 : Math.max(0, Math.min(firstTimestamp, maxTimestamp) + 1);
     const range = { before, fromMs, untilMs: (time ?? this.#futureMs) + 1 };
-    const found = await this.#inTurn<FoundOffset | undefined>((done) =>
+    const found = await this.#whenScheduled<FoundOffset | undefined>((done) =>
       this.#context.operations.leaders.withLeader(
         { topic: this.#topic.name, partition },
         (routed, onFound) => newestRecord(routed, this.#isolation, onFound, range),

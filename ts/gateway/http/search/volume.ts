@@ -24,7 +24,7 @@ export async function countVolume(
   const isolation = 'read_committed';
   const find = (partition: number, timestampMs: number) =>
     new Promise<Result<FoundOffset | undefined, Failure>>((done) =>
-      requests.runInTurn(() =>
+      requests.runWhenScheduled(() =>
         leaders.withLeader(
           { topic: topic.name, partition },
           ({ calls, route }, onFound) => calls.find(route.handle, timestampMs, isolation, onFound),

@@ -13,10 +13,10 @@ import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress
 const pathOnly = 0o10000000;
 
 /**
- * How many connections to the HTTP server start in one turn of the event loop, which is when it accepts them. Connecting to a
+ * How many connections to the HTTP server start in one iteration of the event loop, which is when it accepts them. Connecting to a
  * Unix socket fails at once if its backlog is full, and that of uWebSockets.js is fixed at 512.
  */
-const connectsPerTurnMax = 128;
+const connectsPerIterationMax = 128;
 
 const evicted = 'anonymous clients and visitors have too many HTTP connections, so this one was closed to make room';
 
@@ -53,7 +53,7 @@ export class Relay {
   readonly #pairs = new Set<Pair>();
   readonly #poolOf: PoolOf;
   #onEmpty: (() => void) | undefined;
-  #connectsInTurn = 0;
+  #connectsInIteration = 0;
   readonly #waitingConnects: (() => void)[] = [];
 
   constructor(socketPath: string, ports: RelayPorts) {
@@ -116,7 +116,7 @@ export class Relay {
     // An error on either side closes both, so that the other side does not keep waiting.
     client.on('error', destroyBoth);
     const head = Buffer.concat([header, ...received]);
-    this.#connectInTurn(() => {
+    this.#connectOrDefer(() => {
       if (client.destroyed) return;
       const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
       pair.server = server;
@@ -128,19 +128,19 @@ export class Relay {
     });
   }
 
-  #connectInTurn(start: () => void): void {
-    if (this.#connectsInTurn === connectsPerTurnMax) {
+  #connectOrDefer(start: () => void): void {
+    if (this.#connectsInIteration === connectsPerIterationMax) {
       this.#waitingConnects.push(start);
       return;
     }
-    if (this.#connectsInTurn === 0) this.#ports.clock.after(0, () => this.#onTurnEnd());
-    this.#connectsInTurn += 1;
+    if (this.#connectsInIteration === 0) this.#ports.clock.after(0, () => this.#onIterationEnd());
+    this.#connectsInIteration += 1;
     start();
   }
 
-  #onTurnEnd(): void {
-    this.#connectsInTurn = 0;
-    for (const start of this.#waitingConnects.splice(0)) this.#connectInTurn(start);
+  #onIterationEnd(): void {
+    this.#connectsInIteration = 0;
+    for (const start of this.#waitingConnects.splice(0)) this.#connectOrDefer(start);
   }
 
   /** Counts a connection against every limit. Returns the function that undoes this, or the rejection. */

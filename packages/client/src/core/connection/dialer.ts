@@ -339,7 +339,7 @@ export class Dialer {
         (credentials) => isActive() && sendHello(credentials),
         (error: Error) => {
           if (!this.#ports.isOpen()) this.tokenError = error;
-          this.#passOver(attempt, error.message);
+          this.#skipAttempt(attempt, error.message);
         },
       );
   }
@@ -347,15 +347,15 @@ export class Dialer {
   #handleMessage(attempt: Attempt, bytes: Uint8Array): void {
     this.#isUpgradeHelloUnanswered = false;
     const decoded = this.#runtime.messages.decode(bytes);
-    if (!decoded.ok) this.#passOver(attempt, `invalid message from the server: ${decoded.error}`);
+    if (!decoded.ok) this.#skipAttempt(attempt, `invalid message from the server: ${decoded.error}`);
     else if (decoded.value.body === 'welcome') this.#handleWelcome(attempt, decoded.value.welcome);
-    else if (decoded.value.body === 'goodbye') this.#passOver(attempt, decoded.value.goodbye.reason);
+    else if (decoded.value.body === 'goodbye') this.#skipAttempt(attempt, decoded.value.goodbye.reason);
     else if (decoded.value.body === 'error') this.recordError(attempt, fromWireError(decoded.value.error));
   }
 
   #handleWelcome(attempt: Attempt, welcome: Welcome): void {
     const objection = this.#objectionTo(attempt.url, welcome);
-    if (objection !== undefined) this.#passOver(attempt, objection);
+    if (objection !== undefined) this.#skipAttempt(attempt, objection);
     else if (attempt.isEarly) attempt.welcome = welcome;
     else this.#finish(attempt, welcome);
   }
@@ -401,7 +401,7 @@ export class Dialer {
   }
 
   /** Closes an attempt, and counts it as failed. */
-  #passOver(attempt: Attempt, reason: string): void {
+  #skipAttempt(attempt: Attempt, reason: string): void {
     if (this.#abandon(attempt)) this.#fail(attempt, { code: closedNormally, reason });
   }
 

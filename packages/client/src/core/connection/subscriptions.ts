@@ -32,7 +32,7 @@ export class Subscriptions {
   readonly #untagged = new Map<TopicId | undefined, Route>();
   #lastId = 0;
   #requestsCount = 0;
-  /** Requests that wait for their turn, at most one per topic of each consumer. */
+  /** Requests that wait for a slot, at most one per topic of each consumer. */
   readonly #waiting: (() => void)[] = [];
 
   constructor(connection: Connection) {
@@ -82,7 +82,7 @@ export class Subscriptions {
    * Runs `request` once fewer than a quarter of the requests that the node allows in flight are taken by other subscriptions.
    * Thousands of them start together after a reconnect.
    */
-  async inTurn(request: () => Promise<void>): Promise<void> {
+  async withRequestSlot(request: () => Promise<void>): Promise<void> {
     if (this.#requestsCount * 4 < (this.#connection.limits?.requestsMax || Number.POSITIVE_INFINITY)) this.#requestsCount++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {

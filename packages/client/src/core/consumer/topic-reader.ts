@@ -293,7 +293,7 @@ export class TopicReader {
     this.#inbox.removeOwnedBy(this);
     // Wait for a subscribe in flight so that it can be ended too.
     await this.#running;
-    await this.#context.subscriptions.inTurn(() => this.#unsubscribe());
+    await this.#context.subscriptions.withRequestSlot(() => this.#unsubscribe());
   }
 
   async #run(): Promise<void> {
@@ -304,7 +304,7 @@ export class TopicReader {
       try {
         while (this.#nextLast !== undefined && !this.#isClosed)
           await Promise.race([this.#resolveLast(this.#nextLast), this.#closing.promise]);
-        await this.#context.subscriptions.inTurn(async () => {
+        await this.#context.subscriptions.withRequestSlot(async () => {
           await this.#unsubscribe();
           if (this.#isClosed || this.#nextLast !== undefined) return;
           // The new subscription includes the changes made meanwhile.

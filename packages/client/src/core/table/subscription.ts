@@ -101,8 +101,8 @@ export class TableSubscription {
     this.#id = id;
     this.#link.tables.set(id, this.#linked());
     try {
-      // `inTurn` limits the requests in flight, because thousands of subscriptions may open together after a reconnect.
-      await recentTopics.request(request.topic, () => subscriptions.inTurn(open));
+      // `withRequestSlot` limits the requests in flight, because thousands of subscriptions may open together after a reconnect.
+      await recentTopics.request(request.topic, () => subscriptions.withRequestSlot(open));
       for (;;) await this.#readNext(request.topic);
     } catch (error) {
       if (signal.reason !== this) throw signal.aborted ? signal.reason : error;
@@ -114,7 +114,7 @@ export class TableSubscription {
       if (session === connection.session && connection.welcome !== undefined && !this.#unread[0]?.message.error) {
         if (signal.reason !== this) this.#listener.onLost(false);
         await subscriptions
-          .inTurn(unsubscribe)
+          .withRequestSlot(unsubscribe)
           .catch(() => session === connection.session && connection.welcome && connection.reset('a table could not be closed'));
       }
       subscriptions.remove(id);
@@ -131,7 +131,7 @@ export class TableSubscription {
   sync(): void {
     const { connection, subscriptions } = this.#link.context;
     const send = () => connection.request({ syncTable: { subscriptionId: this.#id } }, 'syncTable').then(ignore);
-    subscriptions.inTurn(send).catch((error: unknown) => this.stop(error));
+    subscriptions.withRequestSlot(send).catch((error: unknown) => this.stop(error));
   }
 
   #linked(): LinkedTable {

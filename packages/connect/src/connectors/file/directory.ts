@@ -23,7 +23,7 @@ const forgetAfterMs = 600_000;
 /** How often files are read even though their sizes and times look unchanged. */
 const recheckIntervalMs = 2_000;
 /** The most chunks that are read from one file before the next file is read, so that a busy log does not starve the others. */
-const chunksPerTurn = 32;
+const chunksPerVisit = 32;
 
 /** Follows the logs in one directory. Each file's contents have one cursor, which is one source partition. */
 export class DirectoryFollower {
@@ -136,7 +136,7 @@ export class DirectoryFollower {
 
   /** Yields the cursor's next chunks of lines, and returns whether it has reached the end of its file. */
   async *#readToEnd(cursor: Cursor): AsyncGenerator<Chunk, boolean> {
-    for (let count = 0; count < chunksPerTurn; count++) {
+    for (let count = 0; count < chunksPerVisit; count++) {
       const lines = await cursor.read(this.#context.config['max.line.bytes']);
       if (typeof lines === 'string') return lines === 'end';
       yield { path: join(this.#directory, cursor.offset.name), lines, offsets: [this.#takeOffset(cursor, cursor.offset)] };

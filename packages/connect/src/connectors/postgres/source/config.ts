@@ -84,7 +84,7 @@ export type SourceConfig = ConfigOf<typeof sourceFields>;
 /** How often a task checks the server's setup: the published tables, and the standbys. */
 export const checkIntervalMs = (config: SourceConfig): number => 10 * config['status.update.interval.ms'];
 
-function passes(config: SourceConfig, kind: 'schema' | 'table' | 'column', name: string): boolean {
+function isIncluded(config: SourceConfig, kind: 'schema' | 'table' | 'column', name: string): boolean {
   const matches = (pattern: string) => compile(pattern).testExact(name);
   const included = config[`${kind}.include.list`];
   return (included.length === 0 || included.some(matches)) && !config[`${kind}.exclude.list`].some(matches);
@@ -92,9 +92,9 @@ function passes(config: SourceConfig, kind: 'schema' | 'table' | 'column', name:
 
 /** Whether the settings select a table. The sink's offsets table never is, because each copied change would change it again. */
 export function selectsTable(config: SourceConfig, table: TableName): boolean {
-  return table.name !== offsetsTableName && passes(config, 'schema', table.schema) && passes(config, 'table', displayName(table));
+  return table.name !== offsetsTableName && isIncluded(config, 'schema', table.schema) && isIncluded(config, 'table', displayName(table));
 }
 
 export function selectsColumn(config: SourceConfig, table: TableName, column: string): boolean {
-  return passes(config, 'column', `${displayName(table)}.${column}`);
+  return isIncluded(config, 'column', `${displayName(table)}.${column}`);
 }
