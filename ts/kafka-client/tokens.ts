@@ -1,11 +1,15 @@
-// Gets the bearer tokens of SASL OAUTHBEARER, from an OAuth provider or for the IAM login of Amazon MSK. The libraries are loaded
-// at the first call.
+// Gets the bearer token with which Millrace logs in to a Kafka cluster by SASL OAUTHBEARER, for sasl.ts. The token comes from an
+// OAuth provider, or is signed with AWS credentials for the IAM login of Amazon MSK. Each library is loaded when it is first
+// needed.
 
 import { messageOf } from '@millrace/common/result';
 import { standardChain } from '@millrace/common/s3/credentials';
 import type { SourceLogin } from '@millrace/protocol/admin/mirror';
 
-/** Connections that log in within this time share a token. An older one would shorten the session that it renews. */
+/**
+ * Connections that log in within this time share a token. It is not cached for longer, because a broker ends a session when its
+ * token expires, so an older token would give a shorter session.
+ */
 const sharedMs = 1000;
 const timeoutMs = 10_000;
 

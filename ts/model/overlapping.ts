@@ -1,14 +1,20 @@
+// Lets many callers share the runs of an asynchronous function, while each gets the result of a run that began after its call. It
+// is for questions to other nodes whose answer must be fresh, as in ts/gateway/partitions/leaders.ts.
+//
+// `coalesced` in @millrace/common makes the same promise with one run at a time, so a call can take two round trips: the rest of
+// the current run, and then its own. Here runs may overlap. Say a run takes 50 ms and starts at 0 ms. Calls at 0.5 ms and 1 ms
+// share a second run, which starts at 2 ms. They get its result at 52 ms instead of 100 ms.
+
 import type { Clock } from '@millrace/common/clock';
 
-/** A run starts at the latest this long after the one before. Between the nodes of one rack, most have ended by then. */
+/** How long after the start of a run the next may start beside it. Between the nodes of one rack, most runs end sooner. */
 const intervalMs = 2;
+/** With this many runs in flight, the next waits until one ends. */
 const runningMax = 32;
 
-/**
- * Like `coalesced`, for work that waits for other nodes: each call gets the result of a run that began after it. But a call does not
- * wait for a slow run to end, which would make it take two round trips.
- */
+/** Returns a function that resolves with the result of the next run of `work` to start. */
 export function overlapping<T>(clock: Pick<Clock, 'monotonicMs' | 'after'>, work: () => Promise<T>): () => Promise<T> {
+  // The run that callers are waiting for, and that has not started yet.
   let next: { readonly result: Promise<T>; start(): void } | undefined;
   let [runningCount, startedMs] = [0, 0];
   const startNext = () => runningCount < runningMax && next?.start();
@@ -32,7 +38,7 @@ export function overlapping<T>(clock: Pick<Clock, 'monotonicMs' | 'after'>, work
       resolve(run());
     };
     next = { result, start };
-    // The calls of one task share a run.
+    // Start in a microtask, so that all calls of the current task share the run.
     if (cancel === undefined) queueMicrotask(startNext);
     return result;
   };

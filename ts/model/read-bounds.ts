@@ -1,6 +1,6 @@
-// The offsets that every read returns beside its batches: where the replica's log starts and ends, and how far compaction has
-// come. The store writes them (native/src/binding/read_abi.rs), and every hop up to the reader passes them on as a whole. Only
-// this module lists them.
+// The offsets that every read of a partition returns beside its batches: where the replica's log starts and ends, and how far
+// compaction has come. The Rust storage engine, called the store, writes them as five numbers (native/src/binding/read_abi.rs).
+// Every thread and node between it and the reader passes them on as a whole, so only this module lists the fields.
 //
 // Compaction runs while a reader reads, and can mislead it in two ways (docs/internals/keys.md).
 //
@@ -21,22 +21,23 @@ export interface PartitionOffsets {
   readonly lastStable: Offset;
 }
 
-/** Each is absent or 0 if compaction has removed nothing. */
+/** How far compaction has come. Each field is absent or 0 if compaction has removed nothing. */
 export interface CompactionBounds {
   /** Compaction may have removed tombstones below this offset. */
   readonly purgedBelow?: number;
-  /** The batches may lack a record because one below this offset has replaced it. */
+  /** Compaction may have removed a record from the batches because a later record of its key, below this offset, replaced it. */
   readonly replacedBelow?: number;
 }
 
 export interface ReadBounds extends PartitionOffsets, CompactionBounds {}
 
-/** The same numbers in the store's own terms, where an offset is a plain number. */
+/** `ReadBounds` as the store returns them, with plain numbers instead of the `Offset` type. */
 export type StoreBounds = { readonly [Field in keyof PartitionOffsets]: number } & CompactionBounds;
 
+/** How many elements of a `Float64Array` the bounds take. */
 export const boundsWords = 5;
 
-/** Returns a new object, to which the caller may add the read's other fields. */
+/** Decodes the bounds that start at index `at`. The object is new, so the caller may add the read's other fields to it. */
 export function boundsAt(words: Float64Array, at: number): ReadBounds {
   return {
     logStart: offsetOf(words[at] ?? 0),

@@ -1,10 +1,11 @@
-// What Linux reports about the drives below a directory.
+// Finds the disks that hold a directory, from Linux's sysfs. A node and `millrace tune` use this to name a data directory's disk.
+// `millrace doctor` also looks at the physical devices below it, with their models and write caches.
 
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { tryListDirectory, tryReadText } from './system-files.js';
 
-/** The major and minor number of the directory's device. */
+/** Returns the number of the directory's device as MAJOR:MINOR, such as 259:1, which is its name in /sys/dev/block. */
 export function deviceOf(directory: string): string {
   const { dev } = statSync(directory);
   const major = Math.floor(dev / 256) % 4096;
@@ -21,6 +22,7 @@ export function diskOf(directory: string): string {
   return basename(wholeDisk(link));
 }
 
+/** Resolves a device's link to its sysfs directory. For a partition, returns the parent directory, which is its disk. */
 function wholeDisk(link: string): string {
   const folder = realpathSync(link);
   return existsSync(join(folder, 'partition')) ? dirname(folder) : folder;
@@ -33,6 +35,7 @@ export interface Device {
   readonly writeCache: string | undefined;
 }
 
+/** Returns the physical devices that hold the directory: several for a RAID, and none for a filesystem such as tmpfs. */
 export function devicesAt(directory: string): readonly Device[] {
   return devicesBelow(join('/sys/dev/block', deviceOf(directory)));
 }

@@ -1,4 +1,9 @@
-// The keys that verify the tokens of a rule set: those that it lists, or those that its provider publishes.
+// Finds the public keys that verify the signature of a JSON Web Token, for a login under a rule set (authenticator.ts). A rule
+// set is stored in the cluster, and says which issuer's tokens are accepted and what their holders may do
+// (ts/model/security/rule-sets.ts).
+//
+// A set either lists its issuer's public keys in PEM format, or relies on an identity provider that publishes them as a JSON Web
+// Key Set. Published keys are downloaded, cached, and refreshed every ten minutes.
 
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
@@ -6,6 +11,7 @@ import type { CryptoKey, JWSHeaderParameters } from 'jose';
 import { isSafeKeySetUrl } from '../model/config/login-config.js';
 import { type KeySet, readKeySet } from './key-set.js';
 
+/** The keys to try. `unknown` means that no key fits the token, and `unavailable` that the keys could not be downloaded. */
 export type FoundKeys = readonly (CryptoKey | KeyObject)[] | 'unknown' | 'unavailable';
 
 const refreshMs = 600_000;
@@ -22,7 +28,7 @@ export function publicKeyProblem(pem: string): string | undefined {
   }
 }
 
-/** Without a URL of its own, the set finds the keys by OpenID Connect Discovery. */
+/** Downloads the provider's keys from the set's `jwksUrl`, or else from the URL that OpenID Connect Discovery gives. */
 async function readProviderKeys({ issuer = '', jwksUrl }: RuleSet): Promise<unknown> {
   if (jwksUrl !== undefined) return readKeySet(jwksUrl);
   const url = String(Object(await readKeySet(`${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`)).jwks_uri);
@@ -33,7 +39,10 @@ async function readProviderKeys({ issuer = '', jwksUrl }: RuleSet): Promise<unkn
 export class RuleSetKeys {
   readonly #newKeySet: (refreshMs: number, read: () => Promise<unknown>) => KeySet;
   readonly #listed = new WeakMap<RuleSet, readonly KeyObject[]>();
-  /** By the set's name. They outlast a change of its rules, when its whole crowd logs in again. */
+  /**
+   * The providers' keys, by the name of the rule set. They are kept when only the set's rules change, because all its clients
+   * then log in again at once, and would otherwise wait for a download.
+   */
   readonly #published = new Map<string, { readonly source: string; readonly keys: KeySet }>();
 
   constructor(newKeySet: (refreshMs: number, read: () => Promise<unknown>) => KeySet) {

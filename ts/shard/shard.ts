@@ -64,7 +64,7 @@ const consumerRequests: ReadonlySet<number> = new Set([
   requestKind.keyIndex,
 ]);
 
-/** Where the `followers` of a leader's extent have one follower's node ID and the end of its log. */
+/** Where the `followers` of a leader's extent have one follower's node ID and its durable end offset. */
 const followerNodeIndex = (follower: number) => 2 * follower;
 const followerEndIndex = (follower: number) => 2 * follower + 1;
 

@@ -10,7 +10,13 @@ import { gauge, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected } from '@millrace/common/metrics/registry';
 import type { TopicId } from '@millrace/protocol/ids';
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
-import { type GroupCommits, groupCommitsMax, type ReportedCommits } from '../../coordinator/groups/group-commits.js';
+import {
+  type GroupCommits,
+  groupCommitsMax,
+  offsetIndex,
+  partitionIndex,
+  type ReportedCommits,
+} from '../../coordinator/groups/group-commits.js';
 import { type GroupTopic, SeriesSelector, seriesKey } from '../../coordinator/groups/series-selector.js';
 import { noNode } from '../../model/cluster.js';
 import { isIsolated } from '../../model/cluster-health.js';
@@ -270,16 +276,16 @@ function measure(commits: CurrentCommits, starts: Offsets, ends: Offsets): Measu
   const behind: Backlog[] = [];
   let records = 0;
   let lostCount = 0;
-  for (let at = 0; at < offsets.length; at += 2) {
-    const partition = offsets[at] ?? 0;
-    const offset = offsets[at + 1] ?? 0;
+  for (let pair = 0; pair < offsets.length / 2; pair++) {
+    const partition = offsets[partitionIndex(pair)] ?? 0;
+    const offset = offsets[offsetIndex(pair)] ?? 0;
     const end = ends?.get(partition);
     if (end === undefined) return { commits, series, records: undefined, behind: [], lostCount: 0 };
     if (end <= offset) continue;
     records += end - offset;
     // The leaders of a queue's partitions count the jobs that it skips.
     if (dueOffsets === undefined) lostCount += Math.max(0, (starts?.get(partition) ?? 0) - offset);
-    behind.push({ partition, offset: dueOffsets?.[at / 2] ?? offset, end, committedAtMs: commits.committedAtMs?.[at / 2] });
+    behind.push({ partition, offset: dueOffsets?.[pair] ?? offset, end, committedAtMs: commits.committedAtMs?.[pair] });
   }
   series.firstEnds = commits.uncommitted.length === 0 ? undefined : (series.firstEnds ?? new Map());
   for (const partition of commits.uncommitted) {

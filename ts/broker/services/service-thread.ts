@@ -1,3 +1,11 @@
+// Sets up the worker thread of a service. A service is a feature, such as the job scheduler, that runs on a thread of its own and
+// uses its node as an ordinary client would (docs/internals/services.md). service-worker.ts, the thread's entry point, calls
+// `runService`.
+//
+// The service gets an SDK client whose connection leads to a gateway in this process instead of a socket. A gateway is the part
+// of a node that serves clients' requests. Gateways also call the service's methods, through `handle`. The parent thread receives
+// the service's log lines, and sends it each change of the `view`, which is a copy of the cluster's metadata.
+
 import type { MessagePort } from 'node:worker_threads';
 import { MillraceError } from '@millrace/client';
 import { Client } from '@millrace/client/internal/core/client';
@@ -22,7 +30,7 @@ export function runService(thread: ServiceStart, parentPort: MessagePort, loadin
     parentPort.postMessage({ level, fields, text } satisfies ServiceLogLine);
   const log: ServiceLog = { debug: logAt('debug'), info: logAt('info'), warn: logAt('warn'), error: logAt('error') };
 
-  /** The SDK's timers keep the thread alive, and the node's do not. */
+  /** The clock has the node's time but the SDK's timers, because the node's timers would not keep this thread alive. */
   const clock = { ...systemClock(time), after: nodeRuntime.clock.after };
 
   const cluster = new ViewWatch(facts);
@@ -32,6 +40,7 @@ export function runService(thread: ServiceStart, parentPort: MessagePort, loadin
     cluster.apply(change);
   });
 
+  /** Shared with the gateways. For each mirrored partition, the time up to which its source's writes have been copied. */
   const mirrorTimes = new SharedTable(thread.mirrorTimes);
   const gateway = new GatewayClient(gateways, { handle });
   const service = startService();
@@ -69,6 +78,7 @@ export function runService(thread: ServiceStart, parentPort: MessagePort, loadin
     process.exit(1);
   }
 
+  /** Runs a method of the service for a gateway. A call that arrives while the service is starting waits for it. */
   async function handle(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>> {
     const api = await service;
     try {
@@ -81,7 +91,10 @@ export function runService(thread: ServiceStart, parentPort: MessagePort, loadin
   }
 }
 
-/** Errors that only the SDK raises, such as a lost connection, have no code in the protocol. */
+/**
+ * Converts an SDK error to a failure of the protocol. Errors that only the SDK raises, such as a lost connection, have no code in
+ * the protocol, and get a substitute.
+ */
 function failureOf({ code, message, retriable }: MillraceError): Failure {
   const substitute = retriable ? 'timed-out' : 'internal';
   return { error: code in errors ? (code as ErrorName) : substitute, message };

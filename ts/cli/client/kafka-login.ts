@@ -1,4 +1,7 @@
-// The options with which `mirror create` and `load --kafka` log in to a Kafka cluster, apart from the user and its password.
+// The command-line options with which `millrace mirror create` and `millrace load --kafka` log in to a Kafka cluster, and their
+// conversion to SASL settings. The commands declare the options for the user and the password themselves.
+//
+// Each command puts its own prefix before the names: with the prefix `from`, `oauth-url` becomes `--from-oauth-url`.
 
 import { type SourceLogin, sourceMechanisms } from '@millrace/protocol/admin/mirror';
 import { loginProblem } from '../../kafka-client/sasl.js';
@@ -35,7 +38,10 @@ type Prefixed<Prefix extends string> = { readonly [Name in keyof typeof options 
 export const kafkaLoginOptions = <Prefix extends string>(prefix: Prefix) =>
   Object.fromEntries(Object.entries(options).map(([name, spec]) => [`${prefix}-${name}`, spec])) as Prefixed<Prefix>;
 
-/** `given` has the values of `kafkaLoginOptions(prefix)`. Returns undefined if neither they nor `user` ask for a login. */
+/**
+ * Builds the SASL settings from `given`, the parsed values of `kafkaLoginOptions(prefix)`. Returns undefined if there is no user,
+ * token URL or AWS region, which means that the client does not log in.
+ */
 export function kafkaLoginOf(
   prefix: string,
   given: Readonly<Record<string, unknown>>,

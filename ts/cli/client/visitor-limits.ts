@@ -1,4 +1,12 @@
-// The options that say what a visitor may do, in a token or a rule set.
+// The command-line options that say which topics and keys a visitor may use, and their conversion to the fields of an API
+// request. A visitor is the holder of a limited token, typically a web page.
+//
+// `millrace token` (../commands/token.ts) puts these limits into one token. `millrace visitor set` puts them into a rule set,
+// which the cluster stores and applies to many tokens. For example, `--read-topic 'orders^=ann/'` becomes `readTopics: [{ topic:
+// 'orders', keyPrefixes: ['ann/'] }]`.
+//
+// On a state topic, which is a compacted topic that holds the current value of each key, `--read-topic` allows only the current
+// values. `--history-topic` also allows the earlier ones.
 
 import { parseSize } from '@millrace/common/quantities';
 import type { TopicLimit } from '@millrace/protocol/security/token-limits';
@@ -24,6 +32,7 @@ export const limitOptions = {
   limit: { kind: 'list', value: 'NAME=N', help: `change a default limit of a visitor: ${visitorLimitNames.join(', ')}` },
 } as const;
 
+/** Returns the request's fields for the parsed `limitOptions`. Without any topic, the three lists of topics are left out. */
 export function limitsIn(options: Readonly<Record<keyof typeof limitOptions, readonly string[]>>) {
   const readTopics = options['read-topic'].map(topicLimitOf);
   const historyTopics = options['history-topic'].map(topicLimitOf);

@@ -1,4 +1,8 @@
-// The commands that start with `millrace job`.
+// The commands `millrace job schedule`, `list` and `cancel`. A job is a record that the cluster stores now, and appends to a
+// topic later, either once or at an interval (docs/internals/scheduler.md).
+//
+// A repeating job runs with the permissions and the quota of its author, the user that scheduled it last. The job is paused while
+// its author may not write to the topic or is over its quota.
 
 import { parseDuration } from '@millrace/common/quantities';
 import { clientOptions, jsonOption, printResult } from '../client/bootstrap.js';

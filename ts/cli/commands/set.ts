@@ -1,3 +1,8 @@
+// The command `millrace set`, which writes one record with a key, or a tombstone that deletes the key.
+//
+// `--if-offset` and `--if-absent` make the write a compare-and-set, which only a state topic accepts. That is a compacted topic
+// that was created with the kind `state` (docs/state.md).
+
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { existingTopic } from '../client/topics.js';
@@ -24,6 +29,7 @@ export const command = defineCommand({
     if (ifAbsent && ifOffset !== undefined) throw new UsageError('--if-offset and --if-absent cannot be used together');
     return withClient(options, terminal, async (client) => {
       await existingTopic(client, topic);
+      // For `--if-absent`, `ifOffset` is present but undefined, which tells the SDK that the key must have no value.
       const { offset } = await client
         .producer()
         .send({ topic, key, value, ...((ifAbsent || ifOffset !== undefined) && { ifOffset }) });

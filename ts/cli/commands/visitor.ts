@@ -1,4 +1,9 @@
-// The commands that start with `millrace visitor`.
+// The commands `millrace visitor set`, `list` and `delete`, which manage rule sets (docs/logins.md).
+//
+// A visitor is the holder of a limited token, typically a web page. A rule set is stored in the cluster. It says which issuer's
+// JSON Web Tokens are accepted, and which topics and keys their claims give access to. With the rule `orders^={sub}/`, a token
+// whose `sub` claim is `ann` may use the keys of `orders` that start with `ann/`. The issuer is an identity provider, or an
+// application's backend that signs tokens itself.
 
 import { readFileSync } from 'node:fs';
 import { describeRules } from '@millrace/protocol/security/token-limits';
@@ -31,6 +36,7 @@ export const visitorSet = defineCommand({
     const { issuer, audience: audiences, 'jwks-url': jwksUrl, 'shares-keys-with': sharesKeysWith, file } = options;
     const publicKeys = options['public-key'].map((path) => readFileSync(path, 'utf8'));
     const given = Object.entries({ issuer, audiences, jwksUrl, publicKeys, sharesKeysWith, ...limitsIn(options), name });
+    // Options that were not given are undefined or empty lists. They are left out, so that they do not override `--file`.
     const fields = Object.fromEntries(given.filter(([, value]) => value !== undefined && Object(value).length !== 0));
     return withClient(options, terminal, async ({ admin }) => {
       await admin.setVisitorRules({ ...(file && JSON.parse(readFileSync(file, 'utf8'))), ...fields });

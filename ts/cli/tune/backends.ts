@@ -1,4 +1,9 @@
-// Compares the two I/O backends, io_uring and the thread pool, for each kind of write.
+// Decides for `millrace tune` whether a node should write with io_uring or with a pool of threads that make blocking system
+// calls. choose.ts uses the decision, and report.ts prints the comparison.
+//
+// The input has one measurement (`WritePoint`) for each of the two backends and each of the three ways in which a node writes
+// (`writeKinds`). A difference is significant if the smaller value is below 75 % of the larger: 700 MB/s against 1,000 MB/s is,
+// and 800 MB/s is not.
 
 import { type Choice, significanceRatio } from './choice.js';
 import { type WriteKind, type WritePoint, writeKinds } from './measurements.js';

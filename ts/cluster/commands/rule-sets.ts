@@ -1,3 +1,11 @@
+// The controller's command that creates, replaces or deletes a rule set. A rule set says which topics and keys a visitor may use,
+// based on the claims of its token (ts/model/security/rule-sets.ts). A visitor is the holder of a limited token, typically a web
+// page.
+//
+// The command changes nothing itself. It checks the request against the `Image`, the cluster's current metadata in memory, and
+// returns the records that the controller then appends to the metadata log. It is `repeatable`: a node may send it again if it
+// does not learn the outcome.
+
 import { failed, ok } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import { listRuleSets, ruleSetProblem, ruleSetsMax } from '../../model/security/rule-sets.js';
@@ -10,7 +18,10 @@ export const ruleSetCommands = {
   storeRuleSet: repeatable(object({ name: text, set: optional<RuleSet>(anyObject) }), storeRuleSet),
 };
 
-/** Without a set, deletes the one of that name. Storing an equal one changes nothing, so it ends no login. */
+/**
+ * Stores `set` under `name`, or deletes the rule set of that name if `set` is absent. Storing an identical set writes no record,
+ * so the visitors that are logged in under it stay connected.
+ */
 export function storeRuleSet(
   { security }: Image,
   { name, set }: { readonly name: string; readonly set?: RuleSet | undefined },

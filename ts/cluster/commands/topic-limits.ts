@@ -1,3 +1,10 @@
+// Checks the topic configs that are valid one by one, but that the cluster may be unable to support. The controller calls
+// `checkTopicLimits` before it creates or alters a topic (create-topic.ts, alter-topic.ts). The `Image` is the cluster's current
+// metadata in memory.
+//
+// There are three checks: a read-only topic has enough leader epochs left, tiered storage is available and fits the other
+// configs, and the configs of all topics together are not too large.
+
 import type { Failure } from '@millrace/protocol/errors';
 import { effectiveConfig, listOf, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
 import { isTiered } from '../../model/config/topic-settings.js';
@@ -10,13 +17,17 @@ type Topic = Pick<TopicImage, 'name' | 'configs' | 'partitions'>;
 
 export type NodeFeatures = Pick<ClusterDefaults, 'hasRemoteStorage'>;
 
-/** Checks that the cluster can support a topic's new configs. A new topic had no configs `before`. */
+/** Returns the first problem of the topic's new configs. `before` has its previous configs, and is empty for a new topic. */
 export function checkTopicLimits(image: Image, topic: Topic, before: TopicConfigs, node: NodeFeatures): Failure | undefined {
   const { configs } = topic;
   return checkEpochsLeft(topic) ?? checkTiering(image, before, configs, node) ?? checkConfigsSize(image, before, configs);
 }
 
-/** A read-only topic must be able to become writable again. */
+/**
+ * Checks that a read-only topic can become writable again. Leader epochs alternate between writable and read-only ranges of 2^22
+ * epochs (ts/model/read-only.ts). Making a topic read-only moves its partitions from epoch 5, say, to 4,194,304, and making it
+ * writable moves them to 8,388,608. That second epoch must not exceed `epochMax`.
+ */
 function checkEpochsLeft(topic: Topic): Failure | undefined {
   const { name, partitions } = topic;
   if (!isReadOnlyTopic(topic)) return undefined;
@@ -63,6 +74,7 @@ function checkTiering(image: Image, before: TopicConfigs, after: TopicConfigs, n
   return checkLocalLimit(after, 'retention.ms', defaults) ?? checkLocalLimit(after, 'retention.bytes', defaults);
 }
 
+/** Checks that a tiered topic's retention on the local disk does not exceed its total retention. -1 means unlimited. */
 function checkLocalLimit(configs: TopicConfigs, key: 'retention.ms' | 'retention.bytes', defaults: TopicDefaults) {
   const total = BigInt(effectiveConfig(configs, key, defaults));
   const local = BigInt(effectiveConfig(configs, `local.${key}`, defaults));

@@ -1,8 +1,13 @@
-// A repeating job writes in the name of the client that scheduled it, its author. The scheduler stores the author as opaque text,
-// and asks a gateway of its node before each run. So a run passes the same authorizer and quota buckets as any other write.
+// Checks the permissions and the quota of repeating jobs. Such a job is a record that the scheduler service appends to a topic at
+// an interval (docs/internals/scheduler.md). Each append is a run.
 //
-// An author is a login that does not expire and outlasts a new password, because both are routine. It ends like any other login
-// when its user is deleted or its token is revoked.
+// A job writes in the name of the client that scheduled it, its author. When the job is scheduled, `authorOf` describes that
+// client as JSON, which the scheduler stores without reading it. Before each run, the scheduler hands it to `permitRuns`, in the
+// part of its node that serves clients (the gateway). So a run passes the same authorizer and quota buckets as any other write. A
+// job that is refused is paused until its author may write again.
+//
+// The author's stored login stays valid when its token expires or its password changes, because both are routine. It ends like
+// any other login when its user is deleted or its token is revoked.
 
 import { slicesOf } from '@millrace/common/collections';
 import { actions } from '@millrace/protocol/security/actions';
@@ -20,17 +25,25 @@ interface Author extends Pick<Requester, 'principal' | 'protocol' | 'clientId'> 
   readonly login: Omit<Login, 'principal'> | undefined;
 }
 
-/** A run also rewrites the job's rows, which have its ID and its author twice. A client chooses both, so they are charged. */
+/**
+ * The bytes that a run is charged. Besides the record, the scheduler writes the job's ID and author twice to its own topic. The
+ * client chooses how long those are, so they count too.
+ */
 const costOf = (size: number, id: string, author: string) => size + 2 * Buffer.byteLength(JSON.stringify([id, author]));
 /** This many of the longest IDs fit in the details of an audit event. */
 const auditedIdsMax = 25;
 
-/** The caller must not be a visitor. */
+/**
+ * Describes the caller as the author of a job for `topic`. The caller must not be a visitor (the holder of a limited token,
+ * typically a web page), because a visitor's limits are not stored.
+ */
 export function authorOf({ routing }: Operations, { login }: Caller, { requester }: Access, topic: string): string {
   const { principal, protocol, clientId } = requester;
+  // If the caller's token is limited to a list of permissions, only the one that allows writing to this topic is kept.
   const scope = principal.scope?.filter((entry) => isInScope([entry], actions.produce(topic))).slice(0, 1);
   const { user, mechanism, tokenKeyId, issuedAfterMs } = login ?? {};
   const stored = user && findUser(routing.view.security.tables, user.name);
+  // A user gets a new ID with each password. Its first ID stays the same until the user is deleted.
   const userFirstId = (stored?.id === user?.id ? stored?.firstId : undefined) ?? user?.id;
   return JSON.stringify({
     principal: { name: principal.name, host: principal.host, scope },
@@ -40,7 +53,10 @@ export function authorOf({ routing }: Operations, { login }: Caller, { requester
   } satisfies Author);
 }
 
-/** Permits the runs in order, and charges them, until the author is over its quota. Reports the jobs that this pauses. */
+/**
+ * Decides how many of an author's due runs may be sent. It charges them in order until the author is over its quota. The
+ * scheduler pauses the remaining jobs, so this logs and audits those that were not paused already.
+ */
 export function permitRuns(operations: Operations, log: DebugLog, { topic, author, runs, waitReason }: JobRuns): RunPermit {
   const { login, ...requester }: Author = JSON.parse(author);
   const { principal, clientId } = requester;
@@ -60,6 +76,7 @@ export function permitRuns(operations: Operations, log: DebugLog, { topic, autho
   return { count, reason };
 }
 
+/** Returns why the author may not write to the topic, or undefined if it may. */
 function denialOf({ node, authenticator }: Operations, access: Access, login: Author['login'], topic: string) {
   const { principal } = access.requester;
   if (node.clientRejection() !== undefined) return "the node's users and ACLs may be out of date";

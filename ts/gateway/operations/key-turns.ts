@@ -1,19 +1,26 @@
-// Lets the clients that update one key take turns (decision 0192).
+// Reduces conflicts between clients that update the same key (decision 0192). An update reads a key, and writes it back on the
+// condition that it has not changed. On a hot key, each successful write would fail all other updates, and the client nearest to
+// the leader would always win.
 //
-// Turns are only advice. The condition of each write keeps it correct, so a turn that is lost or that ends early costs a retry.
-// Without turns, each update of a hot key would fail all others, and the client nearest to the leader would always win. An update
-// takes a turn only after a conflict, or if its read shows that another client has one.
+// So an update can wait for a turn: a period of at most 8 s in which the other updates of that key wait. It does so only after a
+// conflict, or if its read shows that another client has a turn. ../websocket/messages/state.ts calls `take` before the read, and
+// `end` after the write. Turns are only advice. The write's condition keeps it correct, so a turn that is lost or that ends early
+// costs only a retry.
 //
-// A client first queues on its own gateway thread. Only the first of each thread queues at the partition's leader, so that queue
-// is short, and a node that dies delays a key by one turn for each of its threads.
+// A node has several threads. Each has a gateway, which serves some of the clients, and a shard, which stores some of the
+// partitions. Each also has one `KeyTurns`, with two levels of queues. A client first queues on its own thread (`#ofClients`).
+// Only the first client of each thread queues on the thread of the partition's leader (`#ofThreads`). With 1,000 clients on 4
+// threads, the leader's queue thus has at most 4 entries, and a node that dies delays a key by only one turn for each of its
+// threads.
 //
-// A visitor could block a key that it shares, by queueing a turn of 8 s on each of its 16 connections and never writing. Two limits
-// prevent that. Beyond either, its update still runs, but no other update waits for it.
+// A visitor is the holder of a limited token, typically a web page. It could block a key that it shares, by queueing a turn of 8
+// s on each of its 16 connections and never writing. Two limits prevent that. Beyond either, its update still runs, but no other
+// update waits for it.
 //
 // 1. A visitor's turn ends 2 s after it was requested, even if it has not started. So those 16 turns take 2 s together, and so do
 //    the turns of a thousand visitors.
-// 2. The time that a visitor holds is charged to its subject, on all connections to this node. It may use a tenth of the time, so
-//    after those 2 s it cannot keep the key slow.
+// 2. The time for which a visitor holds turns is charged to its token's subject, on all connections to this node. It may use a
+//    tenth of the time, so after those 2 s it cannot keep the key slow.
 
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -30,8 +37,9 @@ type Done = (result: Result<unknown, Failure>) => void;
 
 export interface KeyTurnsPorts {
   readonly leaders: Leaders;
-  /** This node's threads, indexed by shard. */
+  /** The `KeyTurns` of this node's threads, by shard number. */
   readonly hosts: readonly TurnHost[];
+  /** The number of this thread. */
   readonly gateway: number;
   readonly quotaEnforcer: Pick<QuotaEnforcer, 'turnTimeOf'>;
   readonly log: DebugLog;
@@ -41,8 +49,12 @@ const turnMsMax = 8000;
 const visitorDeadlineMs = 2000;
 
 interface Turn {
+  /** The connection, or in the leader's queue the name of the thread, that wants the turn. */
   readonly holder: unknown;
-  /** `hold` must follow. It takes the function to call when the turn ends. */
+  /**
+   * Called when the turn is first in its queue. It must call `hold`, now or later, with the function to call when the turn ends.
+   * Until then the turn cannot be ended.
+   */
   start(hold: (onEnd: () => void) => void): void;
   /** Lets a later request of the same holder use this turn. */
   share?(start: () => void): void;
@@ -96,12 +108,16 @@ export class KeyTurns implements TurnHost {
     this.#ports = ports;
   }
 
-  /** Calls `start` when it is the connection's turn, or when the leader cannot say. The turn lasts for at most `wantedMs`. */
+  /**
+   * Calls `start` when the connection's turn begins, or without a turn at the leader if that cannot be reached. The turn lasts
+   * for at most `wantedMs`.
+   */
   take(topic: TopicRoute, key: Uint8Array, connection: RequestQueue, wantedMs: number, start: () => void): void {
     const { leaders, gateway } = this.#ports;
     const { clock, routing } = leaders;
     const call = { key: nameOf(topic, key), holder: `${routing.view.nodeId}/${gateway}` };
-    // A request that the client has given up on keeps its place. If each retry added a turn, the queue would grow without end.
+    // If the connection is already queued for this key, the client has given up on that request and is retrying. The retry shares
+    // its place. If each retry added a turn, the queue would grow without end.
     const earlier = this.#ofClients.find(call.key, connection);
     if (earlier !== undefined) return void earlier.share?.(start);
     let waiting: (() => void)[] | undefined = [start];
@@ -153,18 +169,22 @@ export class KeyTurns implements TurnHost {
     this.#ofClients.end(nameOf(topic, key), connection);
   }
 
-  /** Runs on the thread of the leader's shard. */
+  /** Whether any client has a turn for the key. Call it on the thread of the partition's leader. */
   isTaken(topicId: string, key: ByteString): boolean {
     return this.#ofThreads.has(topicId + key);
   }
 
+  /** Returns the owner of the leader's queue for a partition: this object, another thread's, or a proxy for another node. */
   hostOf(routed: RoutedPartition): TurnHost {
     const { shard } = routed.route;
     if (shard === remoteShard) return { turn: (call, done) => callRemote(routed, { method: 'turn', ...call }, done) };
     return (shard !== this.#ports.gateway && this.#ports.hosts[shard]) || this;
   }
 
-  /** Runs on the thread of the leader's shard. */
+  /**
+   * Runs on the thread of the partition's leader. Queues a turn for the thread `holder`, and calls `done` when it starts. A
+   * `holdMs` of 0 ends that thread's turn instead.
+   */
   turn({ key, holder, holdMs }: TurnCall, done: Done): void {
     const end = () => this.#ofThreads.end(key, holder);
     const start: Turn['start'] = (hold) => {

@@ -1,3 +1,14 @@
+// Issues, revokes and explains login tokens, for the admin API (../http/admin/security.ts). This file checks the caller's
+// permissions. The authenticator signs and verifies the tokens.
+//
+// Terms (docs/logins.md):
+//
+// - A visitor is the holder of a limited token, typically a web page. The token's scope lists what it may do.
+// - A token's subject is the end user that it was issued for, such as `ann`. An application's backend logs in as a Millrace user,
+//   and issues a token for each of its end users.
+// - A rule set is stored in the cluster, and derives a scope from a token's claims. If it names an issuer, it accepts that
+//   outside issuer's tokens, whose holders log in as a principal named after the set.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AdminRequest, AdminResponse, RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
@@ -11,7 +22,7 @@ import type { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from './operations.js';
 
-/** Issues a token for the caller's own principal, over WebSocket or HTTP. */
+/** Issues a token for the caller's own principal. */
 export async function issueToken(
   { authenticator }: { readonly authenticator: Authenticator },
   { login }: Caller,
@@ -26,8 +37,11 @@ export async function issueToken(
 }
 
 /**
- * Revokes the tokens of one subject, or with `null` all of an issuer, and returns the principals that this concerned. A backend
- * need not say where its user's token came from. Besides its own, it may revoke those of the rule sets whose topics it works with.
+ * Revokes the tokens of one subject, or of all subjects if `subject` is null. Returns the principals whose tokens it revoked.
+ *
+ * `user` selects the tokens that this user has issued, and `rules` those that this rule set accepts. With neither, the caller
+ * need not know where the subject's token came from: this revokes the tokens that the caller has issued, and those of every rule
+ * set with an issuer whose topics the caller may all describe.
  */
 export async function revokeSubject(
   { users, routing }: Pick<Operations, 'users' | 'routing'>,

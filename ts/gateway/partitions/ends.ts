@@ -1,13 +1,18 @@
-// Looks up the ends of a topic's partitions, with one call to each leading node. Those that answer read the offsets that their
-// shards have published. The work for each partition is done in plain loops, because every new table and lookup needs it.
+// Finds the ends of all partitions of a topic: their log start and last stable offsets. The code in ../tables/ needs them to know
+// how far it must read to have every acknowledged write, for each lookup of a key and each live table that a client opens.
 //
-// This is also where keys expire (decision 0192). With `key.ttl.ms`, timestamps rise with the offsets, so a leader reports the
-// first record that is still young enough as the log start. Views and lookups then drop the older ones as they do after retention.
+// `lookUp` makes one call to each node that leads any of the partitions, and `serve` answers it there. That node reads the
+// offsets from memory that its storage threads (shards) share with it. Because this is so frequent, offsets travel in flat arrays
+// of numbers and are handled in plain loops.
 //
-// A clock that was ahead breaks that order. Say offset 10 was stamped 20:00, and after a correction offset 11 was stamped 12:00. A
-// search by time would stop at offset 10 for eight hours, and no key would expire. But offset 10 was written before offset 11, so
-// it has expired once that has. Behind a record from the future, the leader therefore looks for the last expired one. If no
-// record follows, offset 10 expires one TTL after the leader has first seen that it is from the future.
+// This is also where keys expire (decision 0192). With the topic config `key.ttl.ms`, timestamps rise with the offsets, so a
+// leader reports the first record that is still young enough as the log start. Readers then drop the older ones as they do after
+// retention.
+//
+// A clock that was ahead breaks that order. Say offset 10 was stamped 20:00, and after a correction offset 11 was stamped 12:00.
+// A search by time would stop at offset 10 for eight hours, and no key would expire. But offset 10 was written before offset 11,
+// so it has expired once that has. If the search finds a record from the future, the leader therefore looks for the last expired
+// record after it. If no record follows, offset 10 expires one TTL after the leader has first seen that it is from the future.
 
 import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import { appendTo } from '@millrace/common/collections';
@@ -27,9 +32,15 @@ export interface TopicEnds {
   readonly topic: TopicRoute;
   /** The log start and the last stable offset of each partition. Both are -1 if its leader has not reported them. */
   readonly offsets: Float64Array;
-  /** The partitions in which an open transaction hides committed records, and the end of those. */
+  /**
+   * The partitions that have committed records above the last stable offset, where an open transaction hides them from readers.
+   * The value is the offset after the last such record.
+   */
   readonly hiddenEnds: Map<number, number>;
-  /** For a mirror: how long ago all partitions were last known to have every write at their source. It may be infinite. */
+  /**
+   * For a mirror, which is a topic that is copied from another cluster: how long ago all its partitions were last known to have
+   * every write of their source. It may be infinite.
+   */
   sourceAgeMs: number;
 }
 
@@ -39,16 +50,16 @@ export const lastStableIndex = (partition: number) => 2 * partition + 1;
 export const partitionAtIndex = (index: number) => index >> 1;
 
 /**
- * Five numbers for each partition: its index, leader epoch, log start, last stable offset, and the end of its committed records.
- * For a mirror, their `sourceAgeMs` follows, or -1 if that is infinite.
+ * One node's answer. It has five numbers for each partition that the node leads: its index, leader epoch, log start, last stable
+ * offset, and the end of its committed records. For a mirror, one `sourceAgeMs` follows, or -1 if that is infinite.
  */
 type LeaderEnds = readonly number[];
 const endsLength = 5;
 
 interface Leadership {
-  /** The number, shard and handle of each partition that this node leads. */
+  /** Three numbers for each partition that this node leads: its index, its shard, and its handle in that shard's store. */
   readonly own: Uint32Array;
-  /** One partition for each other node that leads any. */
+  /** By node ID, for each other node that leads any partition: one of those partitions, by which the call is routed. */
   readonly others: ReadonlyMap<number, number>;
 }
 
@@ -85,8 +96,8 @@ export class EndLookups {
   }
 
   /**
-   * The ends include every acknowledged write if this is called within `Leaders.readCurrent`. Lookups that start together share
-   * their calls.
+   * Finds the ends of a topic. Lookups that start in the same task share their calls. Call this within `Leaders.readCurrent`,
+   * which first brings this node's metadata up to date. Otherwise a deposed leader could answer, and miss acknowledged writes.
    */
   lookUp(topic: TopicRoute, done: (ends: TopicEnds) => void): void {
     if (this.#unsent.size === 0) queueMicrotask(() => this.#send());
@@ -151,7 +162,7 @@ export class EndLookups {
 
   async #ownEnds(topic: TopicRoute | undefined, query: EndsQuery): Promise<LeaderEnds> {
     if (topic === undefined) return [];
-    // The age comes first, so that the ends include all that had been copied by then.
+    // The age is read before the ends, so that the ends include everything that had been copied at that time.
     const age = query.isMirror ? [this.#sourceAgeMs(topic)] : [];
     return (await this.#endsOfLogs(topic, query)).concat(age);
   }
@@ -175,14 +186,18 @@ export class EndLookups {
       const [each = 0, , logStart = 0, lastStable = 0, committedEnd = 0] = row;
       const end = Math.max(lastStable, committedEnd);
       const start = await this.#findUnexpired(topic, each, fromMs, end);
-      // Only a `get` asks for a single partition, and reads beyond an open transaction.
+      // The log start must not pass the end of what the caller reads. That is the last stable offset, except for the lookup of
+      // one key (`get`), which reads beyond open transactions. Only such a lookup asks for a single partition.
       const startMax = partition === undefined ? lastStable : end;
       return start === undefined ? [] : row.with(2, Math.max(logStart, Math.min(start, startMax)));
     });
     return (await Promise.all(rows)).flat();
   }
 
-  /** Searches the log only if the record that it found last has expired. Returns `undefined` if the search fails. */
+  /**
+   * Returns the first offset that has not expired, or `undefined` if the search fails. Records before the time `fromMs` have
+   * expired. The result is cached, so the log is searched again only once the record that was found has expired too.
+   */
   async #findUnexpired(topic: TopicRoute, partition: number, fromMs: number, end: number): Promise<number | undefined> {
     const found = this.#leaders.routing.findInTopic(topic, partition);
     if (!found.ok) return undefined;
@@ -206,11 +221,11 @@ export class EndLookups {
       return offset;
     }
     const seen = known?.future ?? { end, seenMs: nowMs };
-    // What had expired before the correction stays expired.
+    // The record is from the future (see the header). What had expired before the clock was corrected stays expired.
     const skipped = Math.max(offset, known?.offset ?? 0, seen.seenMs < fromMs ? seen.end : 0);
     const future = seen.seenMs < fromMs ? { end, seenMs: nowMs } : seen;
     const start = await skipFuture(found.value, { offset: skipped, end, fromMs, futureMs });
-    // With this time, the result is used until the next step of expiry.
+    // With `fromMs` as its timestamp, the cached result is used until `fromMs` advances, by `expiryStepMs`.
     if (start !== undefined) this.#unexpired.set(route, { offset: start, timestampMs: fromMs, fromMs, future });
     return start;
   }
@@ -253,6 +268,7 @@ function scopeOf(topic: TopicRoute, partition: number | undefined): TopicRoute |
   return (partition !== undefined && topic.partitions[partition]) || topic;
 }
 
+/** Adds a node's answer to the lookup, except for partitions whose leader or epoch differs from this node's metadata. */
 function addAnswer(lookup: Lookup, nodeId: number, ends: LeaderEnds): void {
   const ageMs = ends.length % endsLength === 0 ? 0 : (ends.at(-1) as number);
   lookup.sourceAgeMs = Math.max(lookup.sourceAgeMs, ageMs < 0 ? Number.POSITIVE_INFINITY : ageMs);

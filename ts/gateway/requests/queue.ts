@@ -442,7 +442,8 @@ export class RequestQueue implements Holder {
   }
 
   /**
-   * Like `run`, but waits until the thread has time left, and for the sender's waiting steps, such as those that encode a response.
+   * Like `run`, but waits until the thread has time left, and for the sender's waiting steps, such as those that encode a
+   * response.
    */
   runWhenScheduled(work: () => void): void {
     if (this.#scheduler.mayRunNow(this)) this.run(work);

@@ -35,8 +35,8 @@ export class ReadScheduler {
   }
 
   /**
-   * Runs `read` when the connection is next and its quotas allow that, with up to `sizeMax` bytes of send memory. If the connection
-   * closes first, or the read is no longer wanted, the steps never continue.
+   * Runs `read` when the connection is next and its quotas allow that, with up to `sizeMax` bytes of send memory. If the
+   * connection closes first, or the read is no longer wanted, the steps never continue.
    */
   *whenScheduled<T>(flow: Flow, sizeMax: number, needsRead: () => boolean, read: (granted: number) => Steps<T>): Steps<T> {
     const sizeWanted = () => (flow.quota?.mayPush(true) === false ? 0 : sizeMax);

@@ -1,8 +1,15 @@
-// Writes a record to a state topic if its key is still as the client saw it (docs/internals/keys.md).
+// Compare-and-set for one key: writes a record only if its key is still as the client saw it (docs/internals/keys.md). The
+// WebSocket and REST handlers call `writeIfUnchanged`, for example for the SDK's `update`. It needs a state topic, which is a
+// compacted topic in which a key's hash fixes its partition.
 //
-// The leader's store decides the condition as it appends (native/src/storage/log/latest_offsets.rs). It refuses the record if the
-// key has changed, but also if its map lacks the key. So a refusal is followed by a lookup. If the key has changed, that is a
-// conflict. Otherwise the lookup has filled the map, and the record is appended again.
+// The condition is either "the key's latest record is at `ifOffset`" or "the key has no value". The second is checked with a
+// position: an offset below which a read has seen all records of the key. If a read up to position 80 found no value, the write
+// requires that the key has no record from 80 on.
+//
+// The leader's storage engine, its store, checks the condition as it appends. It uses a map in memory from keys to their latest
+// offsets (native/src/storage/log/latest_offsets.rs). It refuses the record if the key has changed, but also if the map lacks the
+// key. So a refusal is followed by a lookup. If the key has changed, that is a conflict. Otherwise the lookup has filled the map,
+// and the record is appended again.
 //
 // A write can also meet its own record. Say it expects offset 104 and is stored at 106, but the acknowledgement is lost. The
 // retry finds the key at 106. Reporting a conflict would make `update` apply its change twice. So each record has a `write-id`
@@ -15,6 +22,8 @@
 //    none is stored after a conflict.
 // 3. If an attempt may have been stored, a change of the key is a conflict only if no newer record has the write's ID. If
 //    compaction or retention may have removed that record, the outcome is reported as unknown.
+//
+// The generators (`Steps`) are like async functions that the thread can pause between steps to serve other clients.
 
 import { backoffMs } from '@millrace/common/async';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -43,7 +52,7 @@ export interface ConditionalWriteRequest extends Pick<LookupRequest, 'access' | 
   readonly record: NewRecord & { readonly key: Uint8Array };
   /** The offset of the key's latest record, or `null` if the key must have no value. */
   readonly ifOffset: number | null;
-  /** The end of the client's own read of the key, and the topic that it read. */
+  /** The position (see the header) of the client's own read of the key, and the ID of the topic that it read. */
   readonly position?: number | undefined;
   readonly topicId?: TopicId | undefined;
   readonly writeId: string;
@@ -56,9 +65,10 @@ export interface ConditionalWriteRequest extends Pick<LookupRequest, 'access' | 
 export type Written = Omit<StoredBatch, 'next'> & { readonly partition: number };
 type Outcome = Result<Written, Failure>;
 
-/** Below the 30 s after which the SDK gives up. */
+/** How long a write is retried. It is below the 30 s after which the SDK gives up on a request. */
 const timeoutMs = 20_000;
 const backoff = { initialMs: 1, maxMs: 100 };
+/** After these errors, the record may or may not have been stored. */
 const inDoubt: readonly ErrorName[] = [
   'timed-out',
   'leader-changed',
@@ -96,7 +106,7 @@ export function findUpdatable(
   return failed({ error: 'invalid-request', message });
 }
 
-/** The request must have passed `findUpdatable`. */
+/** Writes the record if the condition holds, and retries temporary failures. The request must have passed `findUpdatable`. */
 export function writeIfUnchanged(
   operations: Operations,
   tables: Tables,
@@ -113,7 +123,7 @@ class ConditionalWrite {
   readonly #request: ConditionalWriteRequest;
   readonly #partition: number;
   readonly #startMs: number;
-  /** The key is known to meet the condition up to here. */
+  /** The position of the latest read that found the condition met. */
   #position: number | undefined;
   /** Set once an attempt may have been stored: the lowest offset that it can have. */
   #storedFrom: number | undefined;
@@ -137,7 +147,8 @@ class ConditionalWrite {
     const { clock, leaders } = this.#operations;
     const { topic, topicId = topic.topicId, ifOffset, requests, isAbandoned } = this.#request;
     if (topicId !== topic.topicId) return done(failed(this.#storedFrom === undefined ? { error: 'conflict' } : isForgotten));
-    // Read first if "no value" has no position yet, if an attempt may be stored, or if keys expire, which the store cannot see.
+    // The record is normally appended at once. The key is read first in three cases: the condition is "no value" and has no
+    // position yet, an earlier attempt may have been stored, or the topic's keys expire, which the store cannot see.
     const mustRead = (this.#position ?? ifOffset) === null || this.#storedFrom !== undefined || topic.keyTtlMs !== undefined;
     let outcome = mustRead ? yield* this.#readAndAppend() : yield* this.#append();
     for (let attempt = 0; !outcome.ok && isTemporary(outcome.error); attempt++) {
@@ -174,7 +185,7 @@ class ConditionalWrite {
     const { ifOffset } = this.#request;
     const known = this.#position;
     if (known !== undefined && (known > highWatermark || (record?.offset ?? -1) >= known)) return false;
-    // Below the log start, the key may have been created and have expired since.
+    // If the log start has passed the position, the key may have been written after the read, and that record deleted since.
     if (ifOffset === null) return (record?.isTombstone ?? true) && (known ?? logStart) >= logStart;
     return record?.offset === ifOffset;
   }
@@ -185,6 +196,7 @@ class ConditionalWrite {
     return { error: 'conflict', message: `the write expected its key to have ${expected}, but it has ${actual}` };
   }
 
+  /** Called when the key has changed and an attempt may have been stored. Searches for this write's record from `from` on. */
   *#findOwn(from: number, state: KeyAnswer): Steps<Outcome> {
     const { topic, writeId, resentAfterMs = 0 } = this.#request;
     const found = yield* this.#lookUp({ from, writeId });
@@ -218,7 +230,7 @@ class ConditionalWrite {
     const [partition, position] = [this.#partition, this.#position];
     const kind = ifOffset === null ? 'unchanged-from' : 'latest-at';
     const keyCondition: AppendCondition = { kind, offset: (ifOffset ?? position) as Offset };
-    // The ID comes first, because a filter sees only so many headers.
+    // The ID is the first header, because the filter that searches for it examines only a limited number of headers.
     const headers = [{ name: Buffer.from(writeIdHeader), value: Buffer.from(writeId) }, ...(record.headers ?? [])];
     const entries = [{ topic: topic.name, partition, batch: batchOf([{ ...record, headers }]) }];
     const visitorCheck = visitorCheckOf(this.#operations, access, 'rest');

@@ -1,15 +1,22 @@
-// Reads one page of a topic's history, by merging its partitions backward from their ends.
+// Reads one page of a topic's history: its newest records that match a filter, across all partitions. It serves the SDK's
+// `history` call, through ../websocket/messages/fetch.ts. The partitions are merged backward from their ends.
 //
-// The page repeatedly takes the last remaining record of the partition in which that has the latest timestamp. It is therefore
-// a suffix of each partition, and one offset for each says where the next page continues.
+// Each step compares the last remaining match of every partition, and takes the one with the latest timestamp. Say partition 0
+// has records from 10:01 and 10:04 at offsets 7 and 8, and partition 1 from 10:02 and 10:03 at offsets 3 and 4. A page of three
+// takes 10:04, 10:03 and 10:02. What it takes is always a suffix of each partition, so one offset for each (`before`) says where
+// the next page continues: here below 8 and below 3.
 //
-// A log can only be read forward, so a partition is scanned in windows of offsets, from the last to the first. The windows grow
-// while they have too few matches. A partition is scanned only while its next record could be the newest of all:
+// A log can only be read forward, so a partition is scanned in windows of offsets, from the last window to the first. The windows
+// grow while they have too few matches. A partition is scanned only while its next match could be the newest of all. What is
+// known about that match's timestamp depends on the last window:
 //
-// 1. Before its first window, and after the page has taken all that a window found, nothing is known about that record.
-// 2. A window with more matches than the partition may hold in memory still tells the timestamp of the next one.
-// 3. After a long window without a match, the time index gives an upper bound for the earlier timestamps. A filter that
-//    matches in only a few partitions therefore does not scan all of the others.
+// 1. Before the first window, and after the page has taken all that a window found, nothing is known.
+// 2. If a window has more matches than fit in memory, the scan keeps only the last ones (`isKept`). It still reports the
+//    timestamp of the match before them.
+// 3. After a long window without a match, the time index gives an upper bound for the earlier timestamps. A filter that matches
+//    in only a few partitions therefore does not scan all of the others.
+//
+// The generators (`Steps`) are like async functions that the thread can pause between steps to serve other clients.
 
 import { concatBytes } from '@millrace/common/bytes';
 import { firstIndex } from '@millrace/common/collections';
@@ -36,21 +43,26 @@ export interface PageRequest extends TopicRequest {
   readonly topicId: TopicId | undefined;
 }
 
-/** The last record of a page may exceed this. */
+/** The bytes of records in a page. The last record that is added may take the page beyond this. */
 const pageSizeMax = 1 << 20;
-/** A record may need a batch header of its own. */
+/** The size of a batch header. It is counted for each record, because each may need a batch of its own. */
 const batchOverhead = 61;
 const compressedSizeMin = 4096;
 const gzipLevel = 1;
 /** A page ends early once it has spent this much, not counting the first window of each partition. */
 const budget = { scannedSize: 64 << 20, durationMs: 5000 };
-/** Windows grow towards the target. One that turns out to exceed the maximum is given up for a smaller one. */
+/**
+ * Sizes of windows, in scanned bytes. Windows grow towards `target`. One that turns out to exceed `max` is given up for a smaller
+ * one. One of at least `long` without a match leads to a look at the time index.
+ */
 const windowSize = { target: 2 << 20, max: 8 << 20, long: 64 << 10 };
+/** The most records that the scan of one window keeps in memory. */
 const keptCountMax = 2048;
 const readSize = 128 << 10;
 
 /** One input of the merge: a partition, with the matches of its last window. */
 class Lane {
+  /** The partition's number and its log start, which can advance during the read. */
   readonly pass: PartitionPass;
   /** The offsets below this have not been scanned, or their records were not kept. */
   unread: number;
@@ -103,7 +115,7 @@ class Page {
   readonly #partitions: number[] = [];
   #count = 0;
   #size = 0;
-  /** The bytes of all records that the scans have kept, and each lane's share of them at first. */
+  /** `#keptSize` is the bytes that all scans have kept. `#shareSize` is what one lane may keep before the page takes any. */
   #keptSize = 0;
   #shareSize = 0;
   readonly #spent = { scannedSize: 0, durationMs: 0 };
@@ -171,7 +183,7 @@ class Page {
     if (lane.before > 0) this.#lanes.splice(index, 0, lane);
   }
 
-  /** A full page goes on until it knows whether an older record exists. */
+  /** Takes records and scans windows until the page is full and it is known whether an older match exists, or the budget ends. */
   *#merge(topic: TopicRoute): Steps<Failure | undefined> {
     while (this.#lanes.length > 0 && !(this.#isFull && this.#hasOlder) && this.#read.isWanted()) {
       const lane = this.#lanes.at(-1) as Lane;
@@ -194,7 +206,10 @@ class Page {
     return undefined;
   }
 
-  /** Takes a lane's records for as long as it is ahead. The current leader's log has all of them, so they get its epoch. */
+  /**
+   * Moves a lane's records to the page for as long as the lane is ahead of all others. Their batches get the current leader's
+   * epoch, which is safe because that leader's log has all of them.
+   */
   #take(lane: Lane, leaderEpoch: number): void {
     const countBefore = this.#count;
     while (lane.next?.isKept && lane.isAhead(this.#lanes.at(-1)) && !this.#isFull) {
@@ -243,7 +258,7 @@ class Page {
     return undefined;
   }
 
-  /** Runs a scan in the connection's turns, until it has reached `until` or read too much. */
+  /** Runs a scan until it has reached `until` or read too much. It reads in pieces, which alternate with other clients' reads. */
   *#run(scan: NativeScan, pass: PartitionPass, until: number): Steps<Result<HistoryProgress, Failure>> {
     const { reads, filter, isWanted } = this.#read;
     const { topic, flow } = this.#request;
@@ -261,8 +276,9 @@ class Page {
   }
 
   /**
-   * Asks the time index whether any unread record is later than the window's start, with a margin for producers whose clocks
-   * differ. If one is, or after an error, the lane is simply scanned.
+   * Tries to lower the lane's `timestampMax` after a window without a match. It asks the time index whether any unread record is
+   * later than the window's first, plus a margin for producers whose clocks differ. If one is, or after an error, the bound stays
+   * as it is, and the lane is simply scanned further.
    */
   *#bound(lane: Lane, { firstTimestamp, lastTimestamp }: HistoryProgress): Steps {
     const timestamp = Math.max(0, Math.ceil(firstTimestamp + Math.abs(lastTimestamp - firstTimestamp) / 8));

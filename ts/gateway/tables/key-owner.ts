@@ -1,9 +1,12 @@
-// Finds a key's latest committed record, on the thread of the shard that leads its partition (docs/internals/keys.md).
+// Finds a key's latest committed record in a state topic, for lookup.ts (docs/internals/keys.md). A state topic is a compacted
+// topic in which a key's hash fixes its partition, and which supports conditional writes. Each thread of a node stores some
+// partitions, which are called its shard. `ask` sends the question to the thread that leads the key's partition, and `readKey`
+// answers it there.
 //
-// It first asks the store's latest-offset map (native/src/storage/log/latest_offsets.rs). If that says "at 104", one batch is
-// read, or none if the record is cached. If it says "below 100", the key index and the log are searched below 100, and the map
-// keeps the result. An offset at or above the high watermark also needs a search, because a failover could still lose that
-// record.
+// The search first asks the storage engine's map from keys to their latest offsets (native/src/storage/log/latest_offsets.rs),
+// which is in memory and may lack a key. If that says "at 104", one batch is read, or none if the record is cached. If it says
+// only "below 100", the log and its index of keys are searched below 100, and the map keeps the result. An offset at or above the
+// high watermark also needs a search, because a failover could still lose that record.
 //
 // An open transaction must hide only its own records. Say it began at offset 50, and another client wrote key `a` at 60. A
 // committed read of the log stops at 50, and would miss that acknowledged write. So the log from 50 on is searched separately,
@@ -18,7 +21,9 @@
 // - `writeId` is the `write-id` header of a conditional write's record. After a lost acknowledgement, the writer asks for the
 //   record with that ID, to learn whether it was stored. The map knows no headers, so such a question needs a search.
 // - A turn (`ports.turns`) is a period in which one client updates a key while other updates of it wait. This file only reports
-//   whether one is taken, as `isContended`. `askForClient` and `feedPorts.stepQueue` are unrelated: they schedule work.
+//   whether one is taken, as `isContended`.
+//
+// The generators (`Steps`) are like async functions that the thread can pause between steps to serve other clients.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -36,8 +41,9 @@ import { type LatestQuery, type LatestReads, PartitionPass } from './latest-read
 export interface KeyOwnerPorts {
   /** The store of this thread's shard. */
   readonly store: KeyStore;
-  /** This node's threads, indexed by shard. */
+  /** The `KeyOwner` of each of this node's threads, by shard number. */
   readonly hosts: readonly KeyHost[];
+  /** The number of this thread. */
   readonly gateway: number;
   readonly turns: Pick<KeyTurns, 'isTaken'>;
   readonly keyReads: Pick<KeyReads, 'atLeader'>;
@@ -186,7 +192,10 @@ class KeySearch {
     });
   }
 
-  /** Returns the first offset that has not expired. Tables use the same offset as their log start. */
+  /**
+   * Returns the first offset that has not expired under `key.ttl.ms`. The third number of the answer (../partitions/ends.ts) is
+   * that offset.
+   */
   *#findExpiry(keyTtlMs: number): Steps<number | undefined> {
     const topic = this.#reads.all.leaders.routing.view.topicById(this.#led.topicId);
     if (topic === undefined) return undefined;
@@ -194,7 +203,10 @@ class KeySearch {
     return yield* waitFor<number | undefined>((done) => this.#reads.ends.serve([query], ([ends]) => done(ends?.[2])));
   }
 
-  /** If the record is gone, a later one has replaced it meanwhile. */
+  /**
+   * Reads the record at an offset that the map has named. If compaction has removed it, a later record has replaced it meanwhile,
+   * and the caller must ask again.
+   */
   *#readAt(offset: number): Steps<Found> {
     const cached = this.#ports.records.get(this.#led, offset);
     if (cached !== undefined) return ok(cached);
@@ -221,7 +233,10 @@ class KeySearch {
     return found;
   }
 
-  /** Searches the records after the start of an open transaction. It must begin in the same task as `latestOf`. */
+  /**
+   * Searches the records above the last stable offset. It must be called in the same task as `store.latestOf`, so that the ranges
+   * of uncommitted records match the offsets which that returned.
+   */
   *#searchUnstable(from: number, until: number): Steps<Found> {
     if (from >= until) return ok(undefined);
     const uncommitted = this.#ports.store.uncommittedRanges(this.#led);

@@ -1,5 +1,10 @@
-// Reads the latest records of keys from a partition, for views, for tables whose view lacks them, and for lookups. The key index
-// gives most of them, and the rest of the log is scanned.
+// Reads the latest record of each key from a range of a partition. Its callers load a topic into memory (view.ts), load a
+// client's keys from disk (table.ts), look up one key (lookup.ts, key-owner.ts), or read older records too (history.ts).
+//
+// The caller passes a scan, a Rust object that filters batches and collects the result. This file chooses a replica and feeds the
+// scan from it. The key index, a set of files beside each replica that gives the offsets of a key's records, finds most records,
+// and the rest of the log is read in full. The generators (`Steps`) are like async functions that the thread can pause between
+// steps to serve other clients.
 //
 // Compaction runs meanwhile, and can remove a tombstone that the reader needs. Say a reader has read key `a` at offset 10, and is
 // now at 50. The key is deleted at 80, and compaction removes that tombstone before the reader gets there. The reader would keep
@@ -25,15 +30,20 @@ import { type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 
 /**
- * What one reader has seen of a partition. A reader that has a key's value must not miss the key's tombstone, which compaction
- * may remove. It is safe if the log has lost no tombstones from its offset on, or none since it started there. It is also safe
- * for `delete.retention.ms` after its start, because a tombstone stays for that long after the values that it has replaced.
+ * One reader's pass through a partition, from the log start onward. It detects whether the reader may have missed a tombstone
+ * (see the header). Each read reports `purgedBelow`, the offset below which compaction may have removed tombstones. A read is
+ * safe if any of these holds:
+ *
+ * - It starts at or above `purgedBelow`.
+ * - `purgedBelow` has not moved since the pass began, on the same replica.
+ * - The pass began less than `delete.retention.ms` ago, on the same replica. A tombstone stays for that long after the values
+ *   that it has replaced.
  */
 export class PartitionPass {
   readonly partition: number;
   /** The reader has no records below this offset. */
   logStart: number;
-  /** The read at the log start. `leader` is undefined for this node's replica. */
+  /** The replica, `purgedBelow` and time of the read that began the pass. `leader` is undefined for this node's own replica. */
   #atStart: { readonly leader: number | undefined; readonly purgedBelow: number; readonly nowMs: number } | undefined;
 
   constructor(partition: number, logStart: number) {
@@ -41,6 +51,7 @@ export class PartitionPass {
     this.logStart = logStart;
   }
 
+  /** Returns false if a read that starts at `from` may have missed a tombstone. */
   accepts(routed: RoutedPartition, from: number, purgedBelow: number, nowMs: number): boolean {
     const leader = routed.leaderShard === undefined ? undefined : routed.route.leader;
     if (from <= this.logStart) this.#atStart = { leader, purgedBelow, nowMs };
@@ -77,6 +88,7 @@ export const keyReadSize = 64 << 10;
 export const isTemporary = (failure: Failure) => retryOf(failure) !== 'never';
 
 export class LatestReads {
+  /** What all subscriptions of this thread share: the routes to the replicas, the scheduler of reads, and the native code. */
   readonly all: Subscriptions;
   readonly ends: EndLookups;
 
@@ -86,8 +98,9 @@ export class LatestReads {
   }
 
   /**
-   * Runs a scan on the nearest replica. The leader continues whatever that one cannot read. The caller holds one of the thread's
-   * few reads, so the scan ends early instead of waiting for a long pass over the index or for the client's quota.
+   * Runs a scan on the nearest replica, and continues on the leader if that replica cannot serve it. A thread runs only a few
+   * reads at once, so the scan ends early instead of waiting for a long search of the index or for the client's quota. `done`
+   * therefore does not mean that the range is finished: the caller must check the scan's progress.
    */
   *run(scan: NativeScan, query: LatestQuery): Steps<LatestEnd> {
     const { all } = this;
@@ -99,7 +112,8 @@ export class LatestReads {
       if (end.kind === 'rejected') return 'missed-tombstones';
       if (end.kind === 'failed' && end.failure === overQuota) return overQuota;
       if (isAtFollower(routed)) {
-        // A follower that only lags is used again, because `PartitionPass.accepts` may reject a change of replica.
+        // Only a broken follower is avoided from now on. One that merely lags is used again, because a change of replica can make
+        // `PartitionPass.accepts` fail.
         const isBroken =
           end.kind === 'failed'
             ? !isLeaderFailure(end.failure) && end.failure.error !== 'overloaded'
@@ -166,7 +180,7 @@ export class LatestReads {
     return { kind: 'failed', failure: { error: 'offset-not-available' } };
   }
 
-  /** Waits before a read that did not get through is repeated. */
+  /** Waits before the next attempt, unless the read ended with `done`. */
   *pauseAfter(end: LatestEnd): Steps {
     const isTiered = typeof end === 'object' && end.error === 'remote-read-pending';
     const throttleMs = end === overQuota ? runningQueue()?.throttleMs : undefined;

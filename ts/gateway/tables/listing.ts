@@ -1,7 +1,13 @@
-// Reads one page of a topic's current rows, in the order of their keys.
+// Reads one page of a topic's current rows, in the order of their keys, for the admin API (../http/admin/records.ts). A row is
+// the latest record of a key.
 //
-// It opens a table whose messages stay in this process, and keeps the lowest keys after those of the previous page. A view that has
-// all rows sends them in order, so the table is closed as soon as the page is full. Otherwise the whole selection is loaded.
+// It reuses the mechanism of live tables (docs/internals/tables.md). A table is a subscription that first sends all rows that
+// match a filter, which is called its load, and then their changes. This file opens a table whose messages stay in this process,
+// and keeps the lowest keys after those of the previous page. With the keys `a` to `z`, `after: 'c'` and `countMax: 2`, the page
+// has `d` and `e`, and `next` is `e`.
+//
+// If the node's copy of the topic in memory (its view) has all rows, they arrive in key order, so the table is closed as soon as
+// the page is full. Otherwise they arrive in log order, and the whole load must be read.
 
 import { gunzipSync } from 'node:zlib';
 import { assert } from '@millrace/common/assert';
@@ -24,7 +30,7 @@ export interface ListingRequest extends TopicRequest {
   /** The last key of the previous page, with one character for each byte. */
   readonly after: string | undefined;
   readonly countMax: number;
-  /** The last row may exceed this. */
+  /** The bytes of rows in the page. The last row may take the page beyond this. */
   readonly sizeMax: number;
 }
 
@@ -61,7 +67,8 @@ function* readPage(tables: Tables, read: TopicRead<Listing>, request: ListingReq
   });
   return yield* waitFor<Outcome>((done) => {
     const onFailed = (failure: Failure) => done(failed(failure));
-    // Hiding the past also keeps the table from sharing a page that is older than this request.
+    // A table with `hidesPast` gets no value that was replaced before it opened. So it cannot be sent rows that were encoded for
+    // another table before this request.
     const open = { id: tableId, topic, selection: newSelection(read.filter), credit: 1, hidesPast: true, onFailed };
     const failure = tables.open({ ...open, checkpoint: new Uint8Array() }, owner);
     if (failure !== undefined) return onFailed(failure);
@@ -73,11 +80,12 @@ function* readPage(tables: Tables, read: TopicRead<Listing>, request: ListingReq
     flow.onMessage = (bytes) => {
       const message = rowsIn(bytes);
       if (message === undefined || !read.isWanted()) return;
-      // A load that lacks a partition has no reset. Another one follows.
+      // A complete load starts with `isReset`. One that lacks a partition does not, and is ignored, because another follows.
       if (message.isReset) page = new Page(request);
       page?.add((message.compressed.length > 0 && rowsIn(gunzipSync(message.compressed))) || message);
       flow.quota?.chargeSent(0, bytes.length);
       const isFull = page?.ceiling !== undefined && isOneRange && table.hasCompleteView;
+      // `floor` is set in the last message of a load. Until then, credit lets the table send its next message.
       if (page !== undefined && (isFull || message.floor !== null)) done(ok(page.finish()));
       else owner.addCredit(tableId, message.size);
     };

@@ -1,16 +1,20 @@
-// Looks up the latest committed record of one key, for `get` and for conditional writes (docs/internals/keys.md).
+// Looks up the latest committed record of one key, for the SDK's `get` and its REST equivalent, and for conditional-write.ts
+// (docs/internals/keys.md).
 //
 // The result must include every write that was acknowledged before the lookup began. A leader that is cut off cannot promise
-// that, because it does not know that it has been replaced. So every lookup syncs this node's metadata
-// (ts/cluster/node/metadata-sync.ts).
+// that, because it does not know that it has been replaced. So every lookup syncs this node's metadata: it waits until that has
+// caught up with the controller's (ts/cluster/node/metadata-sync.ts).
 //
-// On a state topic, the key has one partition. The lookup asks its leader during the sync, which saves a round trip. Say the
-// leader answers in leader epoch 7. If the synced metadata still has epoch 7, the answer counts. If it has 8, the new leader is
-// asked.
+// A state topic is a compacted topic in which a key's hash fixes its partition. There the lookup asks that partition's leader
+// (key-owner.ts) during the sync, which saves a round trip. Say the leader answers in leader epoch 7. If the synced metadata
+// still has epoch 7, the answer counts. If it has 8, the new leader is asked.
 //
 // Any other topic may have the key in any partition. The lookup syncs first, and then asks the leaders where their partitions
 // end. It reads each partition up to there. Of the key's last records in the partitions, the one with the newest timestamp is the
 // result.
+//
+// A record is called hidden if it lies above the last stable offset, so that an open transaction keeps a committed read from
+// reaching it. The generators (`Steps`) are like async functions that the thread can pause between steps to serve other clients.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -47,8 +51,9 @@ export interface LookupRequest extends TopicRequest, Pick<KeyQuestion, 'skipsVal
 
 type Outcome = Result<KeyState, Failure>;
 
+/** After this many partitions, a lookup lets other connections read. */
 const partitionsPerRead = 16;
-/** With 100 ms for each, a lookup waits about 2 s for a transaction that hides its key. */
+/** How often a lookup waits for an open transaction that hides its key. Each wait takes 100 ms, so it gives up after 2 s. */
 const hiddenWaitsMax = 20;
 
 /** Returns the filter for a key that the client may read. */
@@ -119,7 +124,8 @@ function* askLeader(
 const nothing = () => undefined;
 
 /**
- * The flow of a REST request, which has no socket for pushes. It counts the bytes that the read quota is charged with afterwards.
+ * Stands in for a `Flow`, the send state of a WebSocket connection, in a REST request. It passes messages to `onMessage` instead
+ * of a socket, and counts the bytes that the caller charges to the read quota afterwards.
  */
 export class RequestFlow extends Flow {
   scannedSize = 0;
@@ -135,6 +141,7 @@ export class RequestFlow extends Flow {
   }
 }
 
+/** The lookup on a topic that is not a state topic. It makes one pass through each partition, one after the other. */
 class ScanOfPartitions {
   readonly #read: TopicRead<KeyState>;
   readonly #request: LookupRequest;
@@ -144,7 +151,10 @@ class ScanOfPartitions {
   #last: PartitionRecord | undefined;
   #pass = new PartitionPass(-1, 0);
   #next = 0;
-  /** The end of the pass. Compaction raises it (ts/model/read-bounds.ts), and so does a record that a transaction hides. */
+  /**
+   * The offset at which the current partition's pass ends. It starts as the last stable offset. It rises if the key has a hidden
+   * record, or if compaction may have replaced the key's record by a later one (ts/model/read-bounds.ts).
+   */
   #until = 0;
   /** The hidden records below this offset have been searched. */
   #hiddenNext = 0;
@@ -204,7 +214,7 @@ class ScanOfPartitions {
     return 'done';
   }
 
-  /** If the key has a record after the start of an open transaction, the pass must wait until it can read that far. */
+  /** Searches the hidden records for the key. If it has one, `#until` moves past it, so the pass waits for the transaction. */
   *#scanHidden(committedEnd: number): Steps<LatestEnd> {
     const { end, found, next, replacedBelow } = yield* this.#scanRange(this.#hiddenNext, committedEnd, {
       uncommitted: [],
@@ -233,7 +243,7 @@ class ScanOfPartitions {
     return scanned;
   }
 
-  /** A large value is held until the other partitions have been read, or until a later record replaces it. */
+  /** Keeps a record as the partition's last so far, and reserves memory for it and for the newest of the earlier partitions. */
   #keep(record: PartitionRecord): void {
     this.#last = record;
     this.#read.hold((record.batch?.length ?? 0) + (this.#newest?.batch?.length ?? 0));

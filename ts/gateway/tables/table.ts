@@ -1,8 +1,16 @@
-// The TypeScript side of one open table. Rust sends its rows from the view, and asks this file for the rows that the view lacks.
+// The TypeScript side of one open table, which tables.ts creates. A table is a client's subscription to the latest record (the
+// row) of each key that it selects: it first loads those rows, and then gets their changes. Rust sends them from the view, the
+// node's copy of the topic's rows in memory. See docs/internals/tables.md.
 //
-// That happens when the topic does not fit in memory, and is called a backfill. Say the view is at offset 100 of a partition when
-// the table opens. Rust names the range 0 to 100, and `#readPage` reads the latest records of the table's keys in that range, one
-// page for each request from Rust. The table then follows the view's changes from offset 100. See docs/internals/tables.md.
+// If the topic does not fit in memory, the view lacks rows, and Rust asks this file to read them from disk. That is called a
+// backfill. Say the view is at offset 100 of a partition when the table opens. Rust names the range 0 to 100, and `#readPage`
+// reads the latest records of the table's keys in that range, one page for each request from Rust. The table then follows the
+// view's changes from offset 100.
+//
+// Two variants use the same class. A table with `last: 50` wants only the 50 most recently changed rows, so it starts with a
+// ranking, a read of all its rows that finds those 50 keys. A stream wants the newest records instead of the latest of each key.
+//
+// The generators (`Steps`) are like async functions that the thread can pause between steps to serve other clients.
 
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
@@ -23,9 +31,11 @@ export interface TableRequest {
   readonly id: number;
   readonly topic: string;
   readonly selection: Selection;
+  /** The bytes that the node may send before the client grants more. */
   readonly credit: number;
+  /** From a client that reconnects: the offsets up to which it already has the rows. Otherwise it is empty. */
   readonly checkpoint: Uint8Array;
-  /** Set if the client may read only current rows. */
+  /** Set if the client may read only current rows. It is then sent no value that was replaced before the table opened. */
   readonly hidesPast: boolean;
   /** Set if the client wants every record, and not the latest of each key. */
   readonly stream?: (Omit<StreamRequest, 'headers' | 'isolation'> & { readonly isolation: Isolation }) | undefined;
@@ -33,7 +43,10 @@ export interface TableRequest {
   readonly onFailed: (failure: Failure) => void;
 }
 
-/** A quota makes pages smaller. Without a minimum, a ranking would make one read of the log for each row of the topic. */
+/**
+ * The bytes in a page. A client's quota can lower the size, but only to `min`. Otherwise a ranking could need one read of the log
+ * for each row of the topic.
+ */
 const pageSize = { min: 16 << 10, max: 256 << 10 };
 /** A page ends after scanning this much, so that other connections can read too. */
 const scannedSizeMax = 4 << 20;
@@ -80,18 +93,19 @@ export class Table implements OpenSubscription, CursorEventTarget {
     return this.#view.name;
   }
 
-  /** Whether its load comes from memory, in the order of the keys. */
+  /** Whether the view has all rows, so that the table's load comes from memory, in the order of the keys. */
   get hasCompleteView(): boolean {
     return this.#owner.ports.cursors.native.viewStatus(this.#view.id).isComplete;
   }
 
-  /** The table may leave out the keys up to this one. Its selection must be one prefix, which the key has. */
+  /** Lets the load leave out the keys up to and including `key`. The table must select a single key prefix, which `key` has. */
   startAfter(key: Uint8Array): void {
     this.#owner.ports.cursors.native.startAfter(this.nativeId, key);
   }
 
   readonly #isOpen = () => this.#view.tables.has(this);
 
+  /** Asks Rust to bring the table up to date with every write that has been acknowledged by now, and to tell the client. */
   sync(): void {
     const { leaders, cursors } = this.#owner.ports;
     if (this.#isSyncWaiting) return;
@@ -119,6 +133,7 @@ export class Table implements OpenSubscription, CursorEventTarget {
     this.#release?.();
   }
 
+  /** Called by Rust, either with a message for the client, or without one to ask for the next page. */
   onEvent({ message }: CursorEvent): void {
     if (message !== undefined) this.#owner.send(message);
     else runSteps(this.#stepQueue ?? this.#owner.ports.feedPorts.stepQueue, this.#read(), () => this.fail({ error: 'internal' }));
@@ -135,7 +150,10 @@ export class Table implements OpenSubscription, CursorEventTarget {
     if (this.#isOpen()) ports.cursors.change().endTableRead(this.nativeId);
   }
 
-  /** The keys to ask the index for. The scan drops the others, if a ranking has found too many for a query. */
+  /**
+   * The keys to look up in the partition's key index: those that a ranking has chosen, or else all that the table selects. If the
+   * ranking has chosen too many for one query, all selected keys are read, and the scan drops the others.
+   */
   #keysToRead(): KeySet | undefined {
     const { filter, last } = this.selection;
     const ranked = last > 0 ? this.#owner.ports.cursors.native.rankedKeys(this.nativeId, filterLimits.keysMax) : null;
@@ -150,7 +168,10 @@ export class Table implements OpenSubscription, CursorEventTarget {
     return isOfUse ? scan : void scan?.close();
   }
 
-  /** Reads one page of a backfill or a ranking. A table without ranges reads nothing: it was only waiting for send memory. */
+  /**
+   * Reads one page of a backfill or a ranking. If Rust names no ranges, the table was only waiting for memory to send with, and
+   * nothing is read.
+   */
   *#readPage(sizeMax: number): Steps<LatestEnd> {
     const { native } = this.#owner.ports.cursors;
     const ranges = this.#isOpen() ? native.backfillRanges(this.nativeId) : [];

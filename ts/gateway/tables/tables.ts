@@ -1,7 +1,15 @@
-// Opens the tables of one gateway thread, and starts the barriers of their views. See docs/internals/tables.md.
+// Opens the tables of the clients that one thread serves, and keeps their views current. ../websocket/messages/subscribe.ts and
+// listing.ts call `open`. See docs/internals/tables.md.
 //
-// A barrier needs a metadata sync, and then a call to each leading node for the ends of its partitions. With 200 views, separate
-// barriers would call each such node 400 times a second. So one timer ticks all views every 500 ms, and the barriers that are
+// - A table is a client's subscription to the latest record (the row) of each key that it selects. A stream, which wants the
+//   newest records instead, is opened in the same way.
+// - A view is the node's copy in memory of a topic's rows, from which all tables of that topic are served (view.ts). The thread
+//   that opened it first is its host.
+// - A barrier checks that a view is current. The host asks the leaders where their logs end, and the view must read that far. A
+//   table whose view has had no recent barrier tells its client that it is stale.
+//
+// A barrier first brings this node's metadata up to date, and then calls each leading node. With 200 views, separate barriers
+// would call each such node 400 times a second. So one timer calls `onTick` of all views every 500 ms, and the barriers that are
 // requested in the same task start together and share those round trips.
 
 import type { HangingTransaction } from '@millrace/protocol/admin/transaction-status';
@@ -20,13 +28,16 @@ import { TopicView, type ViewKind, type ViewPorts } from './view.js';
 const tickMs = 500;
 /** The memory of a table apart from its filter. */
 const tableSize = 512;
-/** The charge for each of a table's `last` rows. Equal tables share that memory, and a user may well open thousands. */
+/**
+ * The memory that a table with `last: N` is charged for each of its N most recent rows. A visitor (the holder of a limited token,
+ * typically a web page) pays more. A user may well open thousands of equal tables, which share that memory.
+ */
 const rankSizes = { visitor: 128, user: 32 };
 
 const viewKinds: readonly ViewKind[] = ['rows', 'read_committed', 'read_uncommitted'];
 
 export interface TablesPorts extends KeyOwnerPorts {
-  /** See `EndLookups`. */
+  /** For each partition that is mirrored from another cluster, the time up to which it has been copied. See `EndLookups`. */
   readonly mirrorTimes: SharedTable;
   transactionalIdAt(start: HangingTransaction): Promise<string | undefined>;
 }

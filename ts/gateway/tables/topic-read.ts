@@ -1,5 +1,10 @@
-// The part that lookups and pages of history share: a request that finds the ends of a topic's partitions as a barrier does, and
-// then reads below them within a time limit.
+// The lifetime of one request that reads from a topic: a lookup of a key (lookup.ts), a page of history (history.ts) or a page of
+// current rows (listing.ts). Each passes its own work to `TopicRead.start`. The generators (`Steps`) are like async functions
+// that the thread can pause between steps to serve other clients.
+//
+// `TopicRead` responds exactly once: with the result, or with a failure after 25 s, when the connection closes, or when the
+// records take too much memory. It then releases what the request holds, and checks the ACLs once more. `findEnds` tells the work
+// how far it must read to see every acknowledged write.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -16,17 +21,20 @@ import type { LatestReads } from './latest-reads.js';
 export interface TopicRequest {
   readonly topic: string;
   readonly access: Access;
-  /** See `Action.isCurrentOnly`. */
+  /** Set if the request returns only the current values of keys. Some tokens allow that, but not reading replaced values. */
   readonly isCurrentOnly?: boolean;
-  /** The connection that the reads are charged to, or a `RequestFlow`. */
+  /** The send state of the connection, which has the quota that the reads are charged to. A REST request has a `RequestFlow`. */
   readonly flow: Flow;
   /** Whether the client has stopped waiting for the result. */
   readonly isAbandoned?: (() => boolean) | undefined;
 }
 
-/** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
+/**
+ * The time limit is below the 30 s after which the SDK gives up. A request that times out on a large topic has started the
+ * building of the topic's key index, so a retry has less to scan.
+ */
 const timeoutMs = 25_000;
-/** Fewer bytes are not counted against the memory for results. */
+/** A request may hold this many bytes of records without reserving memory for them. */
 const countedSizeMin = 4096;
 export const timedOut: Failure = {
   error: 'overloaded',
@@ -85,7 +93,10 @@ export class TopicRead<T> {
     return this.#done !== undefined;
   };
 
-  /** Waits until the leaders of the needed partitions have reported their ends. */
+  /**
+   * Returns the log start and last stable offset of each partition. It first brings this node's metadata up to date, so that no
+   * deposed leader answers, and retries until the leaders of all needed partitions have answered.
+   */
   *findEnds(isNeeded = (_partition: number) => true): Steps<Result<TopicEnds, Failure>> {
     const { all, ends } = this.reads;
     const lookUp = (done: (result: Result<TopicEnds, Failure>) => void) => {
@@ -119,7 +130,10 @@ export class TopicRead<T> {
     if (release === undefined) this.#finish(failed(tooManyValues));
   }
 
-  /** Steps that wait for a read never continue if the request ends first, so they cannot clean up by themselves. */
+  /**
+   * Registers a function to call when the request ends. The work cannot rely on a `finally` block, because a generator that waits
+   * for a read is never resumed if the request ends first.
+   */
   atEnd(cleanUp: () => void): void {
     this.#cleanUps.push(cleanUp);
   }

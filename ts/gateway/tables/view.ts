@@ -1,13 +1,20 @@
-// Drives a view: the node's copy in memory of a topic's latest rows. Rust stores the rows (native/src/push/table/). This file
-// does the parts that need the cluster's metadata, on the thread that opened the view first, its host. See
-// docs/internals/tables.md.
+// Keeps a view current. A view is the node's copy in memory of a topic's rows, which are the latest record of each key. All
+// tables of the topic are served from it. A table is a client's live subscription to some of those rows, and a stream is the same
+// for the newest records. tables.ts creates the views. See docs/internals/tables.md.
 //
-// Following. Each partition has a feed from one replica. If that replica goes away, a new feed continues at the same offset. If
-// the log may have lost committed records, as after an unclean election, the partition's rows are dropped and read again.
+// Rust stores the rows (native/src/push/table/). Each thread with tables of the topic has a `TopicView`, but only the thread that
+// opened the view first, its host, does the work below, which needs the cluster's metadata. A view that does not fit in memory is
+// incomplete: it keeps only recent changes, and its tables read their other rows from disk.
 //
-// Barriers. A view that receives nothing may be current or cut off, so the host asks the leaders where their logs end. Say it
-// starts at 12:00:00, and a partition ends at offset 702. `endBarrier` hands 702 to Rust. Once the view has read that far in
-// every partition, it is current as of 12:00:00. Open transactions and mirrors make that time earlier (`#backdate`).
+// Following. Each partition has a feed, which delivers the new batches of one replica. If that replica goes away, a new feed
+// continues at the same offset. If the log may have lost committed records, as after an unclean election, the partition's rows
+// are dropped and read again.
+//
+// Barriers. A view that receives nothing may be current or cut off. A barrier tells the two apart: the host asks the leaders
+// where their logs end. Say it starts at 12:00:00, and a partition ends at offset 702. `endBarrier` hands 702 to Rust. Once the
+// view has read that far in every partition, it is current as of 12:00:00. That time is earlier (`#backdate`) if an open
+// transaction hides records, or if the topic is a mirror, a copy of a topic in another cluster. Once the time is 2 s ago, the
+// tables tell their clients that they are stale.
 
 import { clockSkewMsMax } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
@@ -41,12 +48,19 @@ export interface ViewPorts {
 }
 
 /**
- * A view stays for this long after its last table. An incomplete one is loaded again after the same time, if it may fit by then.
+ * A view stays for this long after its last table has closed. A view that has been incomplete for this long is closed too if the
+ * topic may now fit in memory, so that its tables open a new one.
  */
 const keptMs = 600_000;
-/** A failover usually ends sooner, so only a longer outage lets new tables load without the partition. */
+/**
+ * If a partition does not answer, a barrier is repeated every `retryMs`, because a failover usually ends soon. After `msMin` the
+ * barrier goes ahead, and new tables load without that partition.
+ */
 const outage = { msMin: 1000, retryMs: 25 };
-/** More partitions at once would push each other's plans out of the key index's memory. */
+/**
+ * How many partitions a view reads from disk at once. The key index caches its plan of which batches each read needs, and more
+ * reads would evict each other's plans.
+ */
 const readsMax = 4;
 const pageSize = 1 << 20;
 
@@ -55,7 +69,10 @@ const reopen: Failure = {
   message: "the node has closed its view of the table's topic; open the table again",
 };
 
-/** Changes when a partition may have lost committed records. A sole replica may do so in any crash. */
+/**
+ * Returns a number that changes whenever a partition may have lost committed records. With several replicas that takes an unclean
+ * election. A sole replica may lose records in any crash, so every new leader epoch counts.
+ */
 const logEpochOf = ({ replicas, uncleanEpoch = -1, leaderEpoch }: PartitionRoute) =>
   replicas.length > 1 ? uncleanEpoch : leaderEpoch;
 
@@ -72,7 +89,10 @@ class HiddenRecords {
   #waiting: { readonly startMs: number; readonly ends: TopicEnds['hiddenEnds']; isReported: boolean } | undefined;
   #currentMs: number | undefined;
 
-  /** `stuck` is set once for each transaction that makes the tables stale. */
+  /**
+   * Takes the ends that a barrier has found, and returns the time as of which they make the view current. `stuck` names a
+   * transaction that has made the tables stale, once for each such transaction.
+   */
   review({ offsets, hiddenEnds }: TopicEnds, startMs: number) {
     const stableOf = (partition: number) => offsets[lastStableIndex(partition)] as number;
     const findBlocked = () =>
@@ -157,11 +177,12 @@ export class TopicView implements CursorEventTarget {
   onTick(nowMs: number): void {
     if (!this.isHost && this.tables.size === 0) this.close();
     if (!this.isHost) return;
-    // A clock that was ahead has expired rows that are still there.
+    // If the clock has jumped back, it was ahead before, and the view has dropped rows that have not really expired.
     const wallMs = this.#all.leaders.clock.wallMs();
     if (this.#keyTtlMs !== undefined && wallMs < this.#tickWallMs - clockSkewMsMax) return void this.close();
     this.#tickWallMs = wallMs;
-    // Compaction does not reach the records in memory, so an erased value could stay in them for good.
+    // Compaction does not affect the records that a view for streams has in memory, so a deleted value could stay there forever.
+    // Such a view is therefore closed after `delete.retention.ms`, or `keptMs` if that is longer. Its streams open a new one.
     const erasedMs = Math.max(keptMs, this.#checkedTopic?.deleteRetentionMs ?? Number.POSITIVE_INFINITY);
     if (this.kind !== 'rows' && nowMs > this.#openedMs + erasedMs) return void this.close();
     const { hasTables, isComplete, mayFit } = this.#all.cursors.native.viewStatus(this.id);
@@ -181,7 +202,7 @@ export class TopicView implements CursorEventTarget {
     if (topic === undefined) this.close({ error: 'unknown-topic', message: `topic '${this.name}' was deleted` });
     // A longer TTL brings back rows that the view has dropped.
     else if (topic.topicId !== this.topicId || topic.keyTtlMs !== this.#keyTtlMs) this.close();
-    // Whether a table hides the past is decided when it opens.
+    // Some clients may not see replaced values of a state topic. That is decided when a table opens, so all must open again.
     else if (topic.rules.isStateTopic !== this.#isStateTopic) this.close();
     else if (this.isHost) {
       this.#checkLogs(topic);
@@ -212,7 +233,9 @@ export class TopicView implements CursorEventTarget {
     if (!this.#isClosed) this.#all.cursors.native.startBarrier(this.id, nowMs);
   }
 
-  /** Without a result, the node could not confirm who leads the partitions. The next tick tries again. */
+  /**
+   * Takes the leaders' answers. `found` is undefined if the node could not confirm which nodes lead. `onTick` then tries again.
+   */
   endBarrier(found: TopicEnds | undefined): void {
     if (this.#isClosed) return;
     const { leaders } = this.#all;
@@ -221,7 +244,8 @@ export class TopicView implements CursorEventTarget {
     this.#outageSinceMs = ends?.offsets.includes(-1) ? (this.#outageSinceMs ?? nowMs) : undefined;
     if (nowMs < (this.#outageSinceMs ?? Number.NEGATIVE_INFINITY) + outage.msMin)
       return void leaders.clock.after(outage.retryMs, () => this.ports.runBarrier(this));
-    // Native code has no time before the start of the process, to which it could date the barrier back.
+    // A mirror's barrier may be dated back by `staleMs`. Rust has no times before the start of the process, so in the first 2 s
+    // the barrier waits.
     if (ends?.topic.isMirror && nowMs < staleMs)
       return void leaders.clock.after(staleMs - nowMs, () => this.ports.runBarrier(this));
     const current = leaders.routing.topic(this.name);
@@ -233,7 +257,10 @@ export class TopicView implements CursorEventTarget {
     if (isWanted) this.#wantBarrier();
   }
 
-  /** Returns a copy, because other lookups share the ends. */
+  /**
+   * Returns the offsets that this view must reach, with -1 for partitions that it cannot read. Other lookups share `found`, so
+   * this makes a copy.
+   */
   #endsToReach(found: TopicEnds): TopicEnds {
     const offsets = found.offsets.slice();
     const seesHidden = this.kind === 'read_uncommitted';
@@ -256,7 +283,8 @@ export class TopicView implements CursorEventTarget {
   }
 
   /**
-   * A barrier covers fewer writes than were acknowledged before its start if a transaction hides some, or a mirror lacks some.
+   * Tells Rust if the barrier makes the view current only as of an earlier time than its start. That is so if an open transaction
+   * hides acknowledged writes, or if a mirror lacks writes of its source.
    */
   #backdate(ends: TopicEnds): void {
     const startMs = this.#barrierStartMs;
@@ -270,7 +298,7 @@ export class TopicView implements CursorEventTarget {
 
   // Following the partitions.
 
-  /** Reloads the partitions that may have lost records, and returns the name of the topic's logs. */
+  /** Reloads the partitions that may have lost records, and returns `nameOfLogs(topic)`. */
   #checkLogs(topic: TopicRoute): string {
     if (topic === this.#checkedTopic) return nameOfLogs(topic);
     this.#checkedTopic = topic;
@@ -322,14 +350,17 @@ export class TopicView implements CursorEventTarget {
 
 const logNames = new WeakMap<TopicRoute, string>();
 
-/** Identifies the logs of a topic, so that neither a checkpoint nor a row is used after one has lost records. */
+/**
+ * Returns a text that changes whenever a log of the topic may have lost records, or the keys' TTL changes. Rows, and the offsets
+ * from which a client resumes after a reconnect, are valid only under the name that they were read with.
+ */
 function nameOfLogs(topic: TopicRoute): string {
   const name = logNames.get(topic) ?? `${topic.topicId} ${topic.keyTtlMs} ${topic.partitions.map(logEpochOf)}`;
   logNames.set(topic, name);
   return name;
 }
 
-/** A feed whose batches go to a view. It has no readers. */
+/** A feed whose batches go to a view instead of to subscribers. `#read` fetches the batches that are no longer in memory. */
 class ViewFeed extends Feed {
   readonly pass: PartitionPass;
   readonly #view: TopicView;

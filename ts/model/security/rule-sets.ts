@@ -1,13 +1,21 @@
-// The `visitors` table (tables.ts). A key is the name of a rule set, and its value the JSON of a `RuleSet`. A rule set turns the
-// claims of a token into its scope (decision 0193).
+// Validates rule sets, and applies them to tokens (decision 0193). A visitor is the holder of a limited token, typically a web
+// page. A rule set names the issuer whose JSON Web Tokens it accepts, and turns a token's claims into its scope: the topics and
+// keys that the visitor may use. A rule with the key prefix `users/{sub}/` gives a token whose `sub` is `ann` the keys that start
+// with `users/ann/`.
 //
-// A key template such as `users/{sub}/` is a list of segments with a separator between them. Different claims never give the same
-// key, because:
+// The sets are stored as JSON, by name, in the `visitors` table of the cluster's metadata (tables.ts). The controller calls
+// `ruleSetProblem` before it stores one, and a login calls `fillRules` (ts/security/tokens.ts).
 //
-// 1. A placeholder is a whole segment, and a key prefix ends with the separator if it ends with a placeholder.
+// Most of the validation makes sure that no visitor can get another's keys. A key template such as `users/{sub}/` is a list of
+// segments with a separator between them. A segment is fixed text, or a placeholder for a claim. Different claims never give the
+// same key, because:
+//
+// 1. A placeholder is a whole segment, and a key prefix has a separator after its last placeholder. Otherwise the prefix of `ann`
+//    would cover the keys of `anna`.
 // 2. The separator and `%` are percent-encoded in a claim's value, so a value is always exactly one segment.
 // 3. Two templates of a topic are either told apart by a fixed segment, or have the same placeholders in the same places.
-// 4. Between two issuers, even the same placeholder does not do, because each has its own user 1001.
+//    `{sub}/` and `{team}/` are refused together, because a team could be named after a user.
+// 4. In the sets of two issuers, even the same placeholder counts as different, because each issuer has its own user 1001.
 
 import { isObject } from '@millrace/common/json';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
@@ -23,9 +31,9 @@ export type Claims = Readonly<Record<string, unknown>>;
 
 type Rule = Exclude<NonNullable<RuleSet['readTopics']>[number], string> & Pick<ScopeEntry, 'operation' | 'history'>;
 
-/** Every login with a provider's token searches the sets. */
+/** The number of sets is limited because every login with an identity provider's token searches them all. */
 export const ruleSetsMax = 100;
-/** A login tries each of them. */
+/** The public keys of a set are limited because a login tries each of them. */
 const publicKeysMax = 4;
 const ruleSetSizeMax = 32 << 10;
 const { keysMax, keySizeMax, prefixSizeMax, keysSizeMax } = filterLimits;
@@ -33,7 +41,7 @@ const placeholder = /\{([^{}]+)\}/g;
 
 const parsed = new WeakMap<SecurityTables['visitors'], Map<string, { readonly text: string; readonly set: RuleSet }>>();
 
-/** Returns the same object for as long as the set is unchanged. */
+/** Returns the parsed set of that name. It is the same object for as long as the set is unchanged. */
 export function findRuleSet({ visitors }: SecurityTables, name: string): RuleSet | undefined {
   const text = visitors.get(name);
   const known = parsed.get(visitors) ?? new Map();
@@ -43,7 +51,7 @@ export function findRuleSet({ visitors }: SecurityTables, name: string): RuleSet
   return known.get(name)?.set;
 }
 
-/** In order of their names. */
+/** Returns all sets, in the order of their names. */
 export function listRuleSets(tables: SecurityTables): readonly RuleSet[] {
   return [...tables.visitors.keys()].sort().flatMap((name) => findRuleSet(tables, name) ?? []);
 }
@@ -59,12 +67,13 @@ const entryOf = ({ topic, when: _, ...rest }: Rule) =>
 
 export const topicsOf = (set: RuleSet) => [...new Set(rulesOf(set).map(({ topic }) => topic))];
 
-/** Whether a token with these claims is meant for the set. Its signature is another matter. */
+/** Whether a token's issuer and audience match the set. This does not verify the token's signature. */
 export function isMeantFor({ issuer, audiences = [] }: RuleSet, { iss, aud, azp }: Claims): boolean {
   const named: readonly unknown[] = [aud, azp].flat();
   return issuer !== undefined && iss === issuer && (audiences.length === 0 || audiences.some((each) => named.includes(each)));
 }
 
+/** Returns why the set cannot be stored beside the `others`, or undefined if it can. */
 export function ruleSetProblem(set: RuleSet, others: readonly RuleSet[]): string | undefined {
   const rules = rulesOf(set);
   const limits = parseTokenLimits({ scope: [], limits: set.limits });
@@ -80,7 +89,8 @@ export function ruleSetProblem(set: RuleSet, others: readonly RuleSet[]): string
     if (keyPrefixes?.includes('') || ![...(keys ?? []), ...(keyPrefixes ?? [])].every(isText))
       return `a rule for ${topic} has an empty or invalid key prefix; to allow all keys, give only the topic's name`;
   }
-  // JSON leaves out a list that is undefined.
+  // Refuse a rule that is an object with only a topic. Its author may have meant to limit the keys, with a list that was
+  // undefined and that JSON therefore left out. The rule would then allow all keys.
   const bare = topicListNames.flatMap((list) => set[list] ?? []).find((each) => isObject(each) && Object.keys(each).length === 1);
   if (bare !== undefined) return "a rule needs keys, keyPrefixes or when; to allow all keys, give only the topic's name";
   return (
@@ -109,10 +119,13 @@ function issuerProblem({ issuer, audiences = [], jwksUrl, publicKeys }: RuleSet,
 
 const separatorOf = (set: RuleSet) => set.separator ?? '/';
 
-/** The fixed segments of a template, and its placeholders with their braces. The last segment of a prefix is only a beginning. */
+/**
+ * Splits a template at its separators: `users/{sub}/` gives `users`, `{sub}` and an empty segment. In a key prefix, the last
+ * segment is open: it matches any segment that begins with it.
+ */
 function segmentsOf(template: string, separator: string): string[] {
   const names = template.match(placeholder) ?? [];
-  // A claim's name can contain the separator.
+  // A claim's name can contain the separator, so the placeholders are masked during the split.
   const segments = template.replace(placeholder, '\0').split(separator);
   return segments.map((segment) => segment.replaceAll('\0', () => names.shift() ?? '{'));
 }
@@ -153,8 +166,9 @@ function templatesProblem(set: RuleSet): string | undefined {
 }
 
 /**
- * Checks the set against the others. Each set without an issuer counts as an issuer of its own. In `sharesKeysWith`, `shop:teams`
- * says that both sets have the same teams, and `shop` that any key may be shared.
+ * Checks that no visitor of this set can get the keys of a visitor of another set. Each set without an issuer counts as an issuer
+ * of its own. `sharesKeysWith` declares exceptions: `shop:teams` says that the claim `teams` means the same here as in the set
+ * `shop`, and `shop` alone that any key may be shared with that set.
  */
 function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | undefined {
   const own = templatesOf(set);
@@ -174,19 +188,29 @@ function overlapProblem(set: RuleSet, others: readonly RuleSet[]): string | unde
   return undefined;
 }
 
-/** Self-hosted providers can all have the same `iss`, so the keys must be the same too. */
+/**
+ * Whether two sets accept tokens from the same issuer. Separate self-hosted identity providers can have the same `iss`, so the
+ * signing keys must be the same too.
+ */
 function haveSameSigner(one: RuleSet, other: RuleSet): boolean {
   const sharesKey = one.publicKeys?.some((key) => other.publicKeys?.includes(key)) ?? other.publicKeys === undefined;
   return one.issuer !== undefined && one.issuer === other.issuer && one.jwksUrl === other.jwksUrl && sharesKey;
 }
 
-/** A claim can contain another set's separator, so only the text before the first claims can tell such templates apart. */
+/**
+ * Whether two templates with different separators may give the same key. A claim's value can contain the other set's separator,
+ * so only the text before the first placeholder can tell them apart.
+ */
 function mayStartAlike(one: Template, other: Template): boolean {
   const [a = '', b = ''] = [one, other].map(({ text }) => text.split('{')[0]);
   return (a !== one.text || b !== other.text) && (a.startsWith(b) || b.startsWith(a));
 }
 
-/** Whether some key can match both templates, with a claim in a place where the other has something else or means something else. */
+/**
+ * Whether two different visitors could get the same key from these templates. That is so if no fixed segment tells the templates
+ * apart, and one has a placeholder where the other has anything but the same, shared claim. `users/{sub}` collides with
+ * `users/admin`, but not with `teams/{team}`.
+ */
 function mayCollide(one: Template, other: Template, isShared = (_claim: string) => true): boolean {
   const [short, long] = one.segments.length <= other.segments.length ? [one, other] : [other, one];
   if (!short.isPrefix && short.segments.length < long.segments.length) return false;
@@ -194,7 +218,7 @@ function mayCollide(one: Template, other: Template, isShared = (_claim: string) 
   let hasMismatch = false;
   for (const [at, a] of short.segments.entries()) {
     const b = long.segments[at] as string;
-    // A prefix that ends with the separator covers whatever follows, and says so.
+    // Equal segments are no mismatch. Nor is the empty end of a prefix such as `users/`, which is meant to cover all below it.
     if (
       (a === b && (!isPlaceholder(a) || isShared(a.slice(1, -1)))) ||
       (a === '' && isOpen(short, at)) ||
@@ -207,7 +231,7 @@ function mayCollide(one: Template, other: Template, isShared = (_claim: string) 
   return hasMismatch;
 }
 
-/** A claim by its whole name, or else by a path with dots, as in `app_metadata.teams`. */
+/** Finds a claim by its whole name, or else by a path with dots, as in `app_metadata.teams`. */
 function claimOf(claims: Claims, name: string): unknown {
   const own = (value: unknown, field: string) => (isObject(value) && Object.hasOwn(value, field) ? value[field] : undefined);
   return own(claims, name) ?? name.split('.').reduce<unknown>(own, claims);
@@ -220,8 +244,11 @@ export interface FilledRules {
 }
 
 /**
- * Never fails, because another user may have chosen a value, such as the name of a team. A rule that grants no keys leaves its
- * topic readable, and empty.
+ * Builds a token's scope by putting its claims into the set's templates. A claim with a list gives one key for each value:
+ * `teams/{teams}/` with the teams `a` and `b` gives `teams/a/` and `teams/b/`.
+ *
+ * An unusable value grants nothing and adds a note. It never fails the login, because another user may have chosen it, as with
+ * the name of a team. If a rule grants no keys, the visitor may still open its topic, and sees it empty.
  */
 export function fillRules(set: RuleSet, claims: Claims): FilledRules {
   const separator = separatorOf(set);
@@ -240,7 +267,8 @@ export function fillRules(set: RuleSet, claims: Claims): FilledRules {
   };
   const fill = (template: string) => {
     const [first = [], ...rest] = filled.has(template) ? [] : segmentsOf(template, separator).map(valuesOf);
-    // One more than a filter can have is enough for a note.
+    // Several lists multiply, so the combinations are cut off. Just over `keysMax` are enough for `grantWhatFits` to add its
+    // note.
     const join = (starts: readonly string[], ends: readonly string[]) =>
       starts.slice(0, Math.ceil((keysMax + 1) / ends.length)).flatMap((start) => ends.map((end) => start + separator + end));
     if (!filled.has(template)) filled.set(template, rest.reduce(join, first));
@@ -271,7 +299,7 @@ export function fillRules(set: RuleSet, claims: Claims): FilledRules {
 }
 
 interface WantedKey {
-  /** The operation and the topic. Their keys must fit in one filter. */
+  /** The operation and the topic, such as `read orders`. All keys of one such pair must fit in one record filter. */
   readonly use: string;
   readonly key: string;
   /** Its place among the keys of its template. */
@@ -280,7 +308,10 @@ interface WantedKey {
   readonly list: string[];
 }
 
-/** Adds keys to their lists, which end up sorted. The templates take turns, so that many teams cannot displace `{sub}`. */
+/**
+ * Adds each wanted key to its rule's list while the limits allow, and sorts the lists. It takes the first key of every template,
+ * then the second, and so on. A visitor with very many teams therefore still gets its own key from `{sub}`.
+ */
 function grantWhatFits(wanted: readonly WantedKey[], notes: Set<string>): void {
   const used = new Map<string, { count: number; size: number }>();
   for (const { use, key, sizeMax, list } of wanted.toSorted((a, b) => a.rank - b.rank)) {

@@ -1,3 +1,7 @@
+// The Prometheus metrics of the scheduler, the service that appends a stored record (a job) to its topic when it is due.
+// ts/broker/services/supervisor.ts registers them, and scheduler.ts and sender.ts set them. A repeating job is paused while its
+// author, the client that scheduled it, lacks the permission or the quota to write.
+
 import { counter, gauge } from '@millrace/common/metrics/definitions';
 
 export const schedulerMetrics = {

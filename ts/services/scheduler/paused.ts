@@ -1,4 +1,9 @@
-// The repeating jobs of one topic that were due while their author lacked the permission or the quota.
+// Tracks the paused jobs of one topic in memory, for topic-jobs.ts and scheduler.ts. A repeating job is a record that the
+// scheduler appends to a topic at an interval, in the name of its author, the client that scheduled it. It is paused if it is due
+// while its author lacks the permission or the quota.
+//
+// Each job has a timer, the entry that says when it is due. The scheduler stores it as a record (a row) in its own topic, under a
+// key that starts with `due` or `paused`. A timer's position is its due time, made unique.
 //
 // Say a deleted user had 10,000 jobs that repeat each second. Postponing each again and again would write 30,000 rows a second.
 // Leaving them among the timers would hold up the jobs behind them. So each job's `due` row becomes a `paused` row, once, and the
@@ -15,10 +20,15 @@ interface PausedAuthor {
 }
 
 export class PausedJobs {
-  /** Reads the rows that earlier schedulers have left. */
+  /**
+   * Reads the `paused` rows from before this scheduler started, a range at a time. `TopicJobs.loadPaused` moves them to
+   * `authors`.
+   */
   readonly stored: Timers;
   readonly authors = new Map<string, PausedAuthor>();
-  /** The authors whose jobs the next iteration tries to run. Each job stays paused until it has run. */
+  /**
+   * The authors that may write again. The scheduler's next iteration tries their jobs, each of which stays paused until it runs.
+   */
   readonly resuming = new Set<PausedAuthor>();
   #count = 0;
 
@@ -34,6 +44,7 @@ export class PausedJobs {
     return this.authors.get(author)?.timers.has(position) === true;
   }
 
+  /** Adds a paused job. Without a reason, as for one that was loaded from disk, its author's jobs are tried again. */
   add(timer: Timer, reason?: string): void {
     const { author = '', position } = timer;
     const paused = this.authors.get(author) ?? { author, reason: 'its author is being checked', timers: new Map() };
@@ -52,7 +63,7 @@ export class PausedJobs {
     this.resuming[reason === undefined ? 'add' : 'delete'](paused);
   }
 
-  /** Returns false if the job is not paused, or has not been loaded yet. */
+  /** Removes a job. Returns false if the job is not paused, or has not been loaded yet. */
   delete(position: Position, author = ''): boolean {
     const paused = this.authors.get(author);
     if (paused?.timers.delete(position) !== true) return false;

@@ -1,6 +1,11 @@
-// Uses __scheduled_jobs, a compacted topic with one partition, as a key-value store on disk. A row is the latest record of a key.
-// Rows are looked up in the key index, so neither the scheduler's memory nor its start time grows with the number of jobs. Only
-// the timers of paused jobs are all in memory (paused.ts).
+// The scheduler's storage, which scheduler.ts and topic-jobs.ts use. The scheduler keeps jobs, which are records that it appends
+// to their topics later. Each job has a timer, which says when it is due, and whose position is that time, made unique
+// (timers.ts).
+//
+// This file uses __scheduled_jobs, a compacted topic with one partition, as a key-value store on disk. A row is the latest record
+// of a key. Rows are read with the SDK's `history` call, which finds records by key or key prefix in the node's key index, newest
+// first. So neither the scheduler's memory nor its start time grows with the number of jobs. Only the timers of paused jobs,
+// which may not run for now, are all in memory (paused.ts).
 //
 // `put` buffers a change, and `store` appends the buffer on the condition that the log has not grown. Say the log ends at 100.
 // After four calls of `put`, `store` writes offsets 100 to 103, or fails if another scheduler has taken offset 100. A row's
@@ -26,21 +31,30 @@ import { batchOf, type NewRecord } from '@millrace/protocol/records/build';
 import { hexOf, type Position, parseHex, prefixesOf, type RangeRead, rangeRecordsMax, type Timer } from './timers.js';
 
 export interface TopicRow {
+  /** The number of the topic's jobs. */
   readonly count: number;
-  /** No timer is below this position. */
+  /** No `due` row of the topic is below this position, so a new scheduler starts to read there. It is in hexadecimal. */
   readonly from: string;
 }
 
 export interface JobRow {
+  /** The position of the job's timer, in hexadecimal. */
   readonly position: string;
   readonly everyMs?: number | undefined;
+  /** For a repeating job: the client that scheduled it, whose permissions each run needs. */
   readonly author?: string | undefined;
-  /** The first due time as it was requested. `delayMs` is dropped at the first run. Only a corrected clock needs them. */
+  /**
+   * The first due time as it was requested. `delayMs` is dropped at the first run. Both are kept only to compute the time again
+   * if the node's clock turns out to have been ahead.
+   */
   readonly atMs?: number | undefined;
   readonly delayMs?: number | undefined;
   /** Set for a repeating job: a hash of the record and the times as they were requested. */
   readonly hash?: string | undefined;
-  /** The request that has changed the job last. A failover can store a part of a request without its `request` row. */
+  /**
+   * The request that changed the job last. A failover can store only some batches of a request, without its `request` row. This
+   * field then shows the retry which jobs are done.
+   */
   readonly request?: string | undefined;
 }
 
@@ -111,7 +125,7 @@ export class Rows {
     this.#nextOffset += 1;
   }
 
-  /** The changes of a batch are stored together or not at all. */
+  /** Ends the current record batch. The changes in one batch are stored together or not at all. */
   endBatch(): void {
     const baseOffset = (this.#nextOffset - this.#records.length) as Offset;
     if (this.#records.length > 0) this.#batches.push(batchOf(this.#records, { baseOffset }));
@@ -155,6 +169,7 @@ export class Rows {
     }
   }
 
+  /** Reads a topic's timers from `from` up to `until`. It stops after `rangeRecordsMax` records, with an incomplete result. */
   async readTimers(kind: TimerKind, topicId: TopicId, from: Position, until: Position): Promise<RangeRead> {
     const keyPrefixes = prefixesOf(from, until).map((prefix) => keys.timer(kind, topicId, prefix));
     const [timers, seen, known] = [[] as Timer[], [] as Position[], new Set<string>()];
@@ -183,7 +198,7 @@ export class Rows {
     this.put(keys.timer(kind, topicId, hexOf(position)), fields, timer ? '' : null, timestamp);
   }
 
-  /** The newest row is first. */
+  /** Reads up to `limit` matching records, newest first, including replaced ones. `before` continues an earlier page. */
   async #page<Fields>(filter: KeyFilter, before: string | undefined, limit: number, needsValue: (key: string) => boolean) {
     const options = { filter, before, limit, keyDeserializer: text.deserialize, onError: rethrow };
     const page = await this.#client.history(scheduleTopic, options);
@@ -197,6 +212,7 @@ export class Rows {
   }
 }
 
+/** Splits the keys into sets that each fit in one filter. */
 function* keyFilters(wanted: Iterable<string>): Generator<Set<string>> {
   let [filter, size] = [new Set<string>(), 0];
   for (const key of new Set(wanted)) {

@@ -1,5 +1,12 @@
-// The scheduler's loop, which stores jobs and appends each to its topic when it is due. It runs on the node that leads
-// __scheduled_jobs. docs/internals/scheduler.md follows a job through a failover.
+// The scheduler's loop. A job is a record that a client wants appended to a topic later, once or at an interval. The loop stores
+// jobs, and sends each when it is due. service.ts runs it on the node that leads __scheduled_jobs, the compacted topic that holds
+// its state. docs/internals/scheduler.md follows a job through a failover.
+//
+// - A row is the latest record of a key in __scheduled_jobs. rows.ts lists the kinds, such as `job` and `sending`.
+// - A timer says when a job is due. It is stored as a `due` row, and the earliest timers are also in memory.
+// - To claim a due job is to commit to sending it: the job is deleted, or moved to its next time if it repeats.
+// - A repeating job's author is the client that scheduled it. While the author lacks the permission or the quota to write, the
+//   job is paused, and its timer is a `paused` row.
 //
 // Each iteration (`#iterate`) reads the rows of the waiting requests and of the due jobs, decides, and appends the changed rows.
 // Only then does it respond and send. Say job `a` is due at 13:00, and a request to cancel it is waiting. The iteration applies
@@ -14,7 +21,7 @@
 //    topic has acknowledged the record, or rejected it for good. A failover therefore loses no job.
 // 4. A repeating job is sent only if `permitRuns` has allowed and charged that run, in the iteration that claims it.
 // 5. Any error ends the scheduler, because its memory may be ahead of the log. The next one starts from the stored rows.
-// 6. The scheduler runs only while the node's time is confirmed, as retention does. If that time goes back by more than
+// 6. The scheduler runs only while a majority of the nodes has confirmed this node's time. If that time goes back by more than
 //    `clockSkewMsMax`, it ends. The next one corrects the jobs that were timed by the wrong clock.
 
 import { setMaxListeners } from 'node:events';
@@ -50,10 +57,10 @@ const jobSize = 512;
 const waitingSizeMax = 64 << 20;
 /** The wall clock can jump, so the scheduler looks at it this often. */
 const sleepMsMax = 1000;
-/** The authors of paused jobs are checked one after another, so thousands of them only make a round longer. */
+/** The pauses in `#recheckPaused`. It checks one author at a time, so thousands of them make a round longer, not heavier. */
 const recheck = { betweenRoundsMs: 1000, betweenAuthorsMs: 1 };
 const listedCountMax = 100;
-/** Paused jobs are in memory. Beyond this many, a job that may not run is postponed instead, which keeps it on disk. */
+/** Paused jobs are in memory. Beyond this many, a job that may not run is postponed by ten minutes, which keeps it on disk. */
 const defaultPausedCountMax = 250_000;
 
 export class Scheduler implements SchedulerService {
@@ -74,7 +81,7 @@ export class Scheduler implements SchedulerService {
   constructor(ports: SchedulerPorts, pausedCountMax = defaultPausedCountMax) {
     this.#ports = ports;
     this.#pausedCountMax = pausedCountMax;
-    // Each waiting request listens.
+    // Each waiting request adds a listener to the signal, so Node's warning about too many listeners is turned off.
     setMaxListeners(0, this.#stop.signal);
   }
 
@@ -131,7 +138,7 @@ export class Scheduler implements SchedulerService {
     const changed = await this.#unlessStopped(response);
     if (changed === undefined)
       throw new MillraceError('invalid-request', 'a request with this requestId and a higher sequence has been applied already');
-    // A repeat of a cancelled job may be on its way, and must not arrive after the response.
+    // If a run of a cancelled repeating job is being sent, wait for it, so that no record arrives after the response.
     const jobs = this.#topics.get(topic.topicId);
     if (change.cancel.some((id) => jobs?.repeatIds.includes(id))) await this.#unlessStopped(jobs?.sending);
     return changed;
@@ -153,6 +160,7 @@ export class Scheduler implements SchedulerService {
     }
   }
 
+  /** Wakes the loop, and resolves once an iteration that starts after this call has stored its changes. */
   #nextIteration(): Promise<void> {
     this.#wakeUp.resolve();
     return this.#unlessStopped(this.#iterationEnded.promise);
@@ -162,6 +170,7 @@ export class Scheduler implements SchedulerService {
     return unlessAborted(Promise.resolve(promise), this.#stop.signal);
   }
 
+  /** The current time. Throws if it has gone back, or is not confirmed, in which case `expiryTimeOf` gives negative infinity. */
   get #nowMs(): number {
     const nowMs = expiryTimeOf(this.#ports.clock);
     if (nowMs < this.#latestMs - clockSkewMsMax)
@@ -175,7 +184,8 @@ export class Scheduler implements SchedulerService {
     const rows = await Rows.open(this.#ports.client);
     const topics = (await rows.read<readonly JobTopic[]>([keys.topics])).get(keys.topics)?.fields ?? [];
     const stored = await rows.read<TopicRow>(topics.flatMap(({ topicId }) => [keys.topic(topicId), keys.sending(topicId)]));
-    // This append shows that what was read is current, and fences the previous scheduler.
+    // This append fails if the log has grown, so it proves that the rows above are current. It also makes every later append of
+    // the previous scheduler fail.
     rows.put(keys.topics, topics, '', nowMs);
     await rows.store();
     for (const topic of topics) {
@@ -214,7 +224,9 @@ export class Scheduler implements SchedulerService {
     return jobs;
   }
 
-  /** Reads more timers of the topic that needs them soonest, or else more paused jobs. Returns false if none does. */
+  /**
+   * Reads more timers of the topic that will run out of them first, or else more paused jobs. Returns false if all are loaded.
+   */
   async #load(rows: Rows): Promise<boolean> {
     const needy = [...this.#topics.values()].filter(({ timers }) => timers.needsLoad);
     const [jobs] = needy.sort((a, b) => Number(a.timers.until - b.timers.until));
@@ -278,7 +290,10 @@ export class Scheduler implements SchedulerService {
     return [...this.#topics.values()].reduce((sum, { paused }) => sum + paused.count, 0);
   }
 
-  /** A single job was charged when it was scheduled, and the jobs of a deleted topic are only removed. */
+  /**
+   * Asks how many of an author's due jobs may run. Jobs without an author run only once, and were checked and charged when they
+   * were scheduled. The jobs of a deleted topic need no check either, because they are only removed.
+   */
   async #permit({ topic, paused }: TopicJobs, author: string | undefined, timers: readonly Timer[]): Promise<RunPermit> {
     if (author === undefined || routeOf(this.#ports, topic) === undefined) return { count: timers.length };
     const runs = timers.map((timer) => ({ id: timer.id, size: timer.size, isPaused: paused.has(timer) }));
@@ -287,7 +302,10 @@ export class Scheduler implements SchedulerService {
     return this.#ports.permitRuns({ topic: topic.name, author, runs, waitReason });
   }
 
-  /** Asks in rounds whether the authors of paused jobs may write again. They may share a quota, so the longest wait is first. */
+  /**
+   * Asks in rounds whether the authors of paused jobs may write again. Authors may share a quota, so the one that has waited
+   * longest is asked first.
+   */
   async #recheckPaused(): Promise<void> {
     const { signal } = this.#stop;
     while (!signal.aborted) {
@@ -326,7 +344,10 @@ export class Scheduler implements SchedulerService {
     return due;
   }
 
-  /** `latest` has the `request` rows of this iteration's clients. Returns `undefined` if a later request has been applied. */
+  /**
+   * Applies one request, and returns its response, or `undefined` if a later request of its client has been applied. `latest` has
+   * the `request` row of each client in this iteration, by which a repeated request gets its earlier response.
+   */
   #apply(rows: Rows, workingSet: WorkingSet, { topic, change, key }: Request, latest: Map<string, RequestRow | undefined>) {
     const { requestId, sequence = 0 } = change;
     const stored = key === undefined ? undefined : latest.get(key);

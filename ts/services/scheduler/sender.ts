@@ -1,4 +1,5 @@
-// Appends due jobs to their topic once, even across a failover.
+// Appends due jobs to their topic exactly once, even across a failover. A job is a record that a client has scheduled for later.
+// The scheduler (scheduler.ts) has one `Sender` for each topic, and keeps its own state in the topic __scheduled_jobs.
 //
 // A batch is stored in __scheduled_jobs with its producer ID and sequence number before it is sent. Say the node dies after it
 // has sent sequence 0 of producer 7. The next scheduler cannot know whether that batch arrived, so it sends the same bytes. If
@@ -27,7 +28,7 @@ export interface OutgoingBatch {
   readonly count: number;
   /** Set for a job that is sent on its own, after its batch was rejected. */
   readonly isLastAttempt?: true;
-  /** In base64. */
+  /** The encoded record batch, in base64. */
   readonly batch: string;
 }
 
@@ -62,6 +63,7 @@ export class Sender {
   readonly #topic: JobTopic;
   readonly #signal: AbortSignal;
   #producer: { readonly id: bigint; readonly sequences: Map<number, number> } | undefined;
+  /** Spreads the jobs without a key or a partition over the partitions, round-robin. */
   #rotation = 0;
 
   constructor(ports: SenderPorts, topic: JobTopic, signal: AbortSignal) {
@@ -70,7 +72,7 @@ export class Sender {
     this.#signal = signal;
   }
 
-  /** Must have resolved since the last `send` before `batchesOf` is called. */
+  /** Gets a producer ID if the sender has none. Await it before each `batchesOf`, because `send` may have discarded the ID. */
   async prepare(): Promise<void> {
     if (this.#producer !== undefined) return;
     this.#producer = { id: await this.#newProducerId(), sequences: new Map() };
@@ -80,6 +82,7 @@ export class Sender {
     return BigInt((await this.#ports.client.call({ allocateProducer: {} }, 'allocateProducer')).producerId);
   }
 
+  /** Encodes the jobs as one batch for each partition, with the next sequence numbers. */
   batchesOf(jobs: readonly JobRecord[], { partitions }: TopicRoute, timestamp: number): readonly OutgoingBatch[] {
     assert(this.#producer !== undefined, 'a sender must be prepared before it builds batches');
     const { id: producerId, sequences } = this.#producer;
@@ -100,8 +103,8 @@ export class Sender {
   }
 
   /**
-   * Resolves when every job is stored or rejected, when the topic is gone, or when the scheduler has stopped. `replace` stores
-   * other batches in place of these.
+   * Sends the batches. Resolves when every job is stored or rejected, when the topic is gone, or when the scheduler has stopped.
+   * If a batch is rejected and split up, `replace` must store the new batches in __scheduled_jobs before they are sent.
    */
   async send(batches: readonly OutgoingBatch[], replace: (batches: readonly OutgoingBatch[]) => Promise<void>): Promise<void> {
     const { clock, log, metrics } = this.#ports;
@@ -113,7 +116,8 @@ export class Sender {
       const fields = { topic: this.#topic.name, count: rejected.length, reason: first[1].message };
       return log.error(fields, "scheduled jobs were dropped, because the topic's rules have changed since they were accepted");
     }
-    // One job may have spoiled its batch, so each gets another attempt. Each is its own producer, so a rejection leaves no gap.
+    // One job may have caused the rejection of its batch, so each gets another attempt. Each also gets its own producer ID, so
+    // that a rejected one leaves no gap in the sequence numbers of the others.
     this.#producer = undefined;
     const timestamp = Math.floor(clock.wallMs());
     const singleOf = async (partition: number, record: NewRecord): Promise<OutgoingBatch> => {

@@ -1,6 +1,9 @@
-// Starts and stops the scheduler as the leader of __scheduled_jobs changes. Every node accepts calls. If node 2 leads the topic,
-// node 1 passes a call on to node 2's `callLocal`. That never passes it on again, so nodes that disagree about the leader cannot
-// send a call in a circle. See docs/internals/scheduler.md.
+// The entry point of the scheduler service, which appends stored records (jobs) to their topics when they are due. It runs on a
+// worker thread, and accepts clients' requests on every node. See docs/internals/scheduler.md.
+//
+// Only the node that leads __scheduled_jobs, the topic with the jobs, runs a `Scheduler`. This file starts and stops it as that
+// leader changes. If node 2 leads the topic, node 1 passes a call on to node 2's `callLocal`. That never passes it on again, so
+// nodes that disagree about the leader cannot send a call in a circle.
 
 import { MillraceError } from '@millrace/client';
 import { scheduleTopic } from '@millrace/protocol/internal-topics';
@@ -21,6 +24,7 @@ export const startScheduler: StartService = (context) => {
   const leader = () => cluster.view.topic(scheduleTopic)?.partitions[0]?.leader;
   let scheduler: Scheduler | undefined;
 
+  /** Starts or stops this node's scheduler to match the current leader. A scheduler that fails is replaced after a delay. */
   function follow(): void {
     if (leader() !== cluster.view.nodeId) {
       scheduler?.stop();

@@ -1,5 +1,6 @@
-// Keeps the earliest timers of one topic in memory. A timer is the entry that says when a job is due. The later timers are only
-// in the log, where the key index finds them by the prefix of their key.
+// Keeps the earliest timers of one topic in memory, for topic-jobs.ts. A timer is the entry that says when a job, a record
+// scheduled for later, is due. All timers are stored in the scheduler's own topic (rows.ts), under keys that end with their
+// position in hexadecimal. So a range of times can be read as a set of key prefixes.
 //
 // Memory has exactly the timers below a boundary, `until`. Say that is 13:02. A new timer for 13:01 is inserted. One for 13:30 is
 // left for a later read. Above 4,096 timers, the last is dropped and the boundary moves back. Below 1,000, `load` reads the next
@@ -10,7 +11,10 @@
 
 import { firstIndex } from '@millrace/common/collections';
 
-/** A job's place in the order of all jobs: its due time, followed by its row's 48-bit offset, which tells equal times apart. */
+/**
+ * A job's place in the order of all jobs: its due time in milliseconds, followed by 48 bits that tell equal times apart. Those
+ * are the offset of the record that stores the job.
+ */
 export type Position = bigint;
 
 export interface Timer {
@@ -18,7 +22,7 @@ export interface Timer {
   readonly id: string;
   /** An upper bound for the size of the job's record. */
   readonly size: number;
-  /** See `NewJob`. */
+  /** For a repeating job: the client that scheduled it, as opaque text. */
   readonly author?: string | undefined;
 }
 
@@ -30,6 +34,7 @@ export interface RangeRead {
 
 const positionBits = 92;
 const digitsCount = positionBits / 4;
+/** Above every position. As a boundary, it means that all timers are in memory. */
 export const endPosition: Position = 1n << BigInt(positionBits);
 /** A read of a range gives up after this many records. */
 export const rangeRecordsMax = 2048;
@@ -37,12 +42,15 @@ const loadedCount = { min: 1000, max: 4096 };
 
 export const positionOf = (atMs: number, offset: number): Position => (BigInt(atMs) << 48n) | BigInt(offset);
 export const timeOf = (position: Position) => Number(position >> 48n);
-/** The offset of the job's row. */
+/** The offset of the record that stores the job. */
 export const offsetOf = (position: Position) => Number(BigInt.asUintN(48, position));
 export const hexOf = (position: Position) => position.toString(16).padStart(digitsCount, '0');
 export const parseHex = (hex: string): Position => BigInt(`0x${hex}`);
 
-/** Returns the prefixes of `hexOf` that cover exactly the positions from `from` up to `until`. */
+/**
+ * Returns the prefixes of `hexOf` that cover exactly the positions from `from` up to, but not including, `until`. With three
+ * digits, 0x0fe up to 0x210 would give `0fe`, `0ff`, `1` and `20`.
+ */
 export function prefixesOf(from: Position, until: Position): readonly string[] {
   const prefixes: string[] = [];
   for (let next = from; next < until;) {
@@ -58,10 +66,12 @@ export class Timers {
   /** Exactly the timers below `#until`, in order. */
   readonly #loaded: Timer[] = [];
   #until: Position;
-  /** The next read ends at a multiple of 2 to this power. It follows the density of the timers. */
+  /**
+   * The next read ends at the next multiple of 2 to this power. It falls where timers are dense, and rises where they are sparse.
+   */
   #bits = positionBits;
 
-  /** No timer may be below `from`. */
+  /** Starts with nothing in memory. No stored timer may be below `from`, where the first read begins. */
   constructor(from: Position) {
     this.#until = from;
   }
@@ -100,6 +110,8 @@ export class Timers {
     const until = ((from >> bits) + 1n) << bits;
     const { timers, seen } = await read(from, until);
     if (seen.length >= rangeRecordsMax) {
+      // Choose a range that ends at or below the 129th lowest position that was seen, by the highest bit in which that differs
+      // from `from`.
       const low = seen.toSorted(compare)[rangeRecordsMax / 16] as Position;
       this.#bits = (from ^ low).toString(2).length - 1;
       return;

@@ -1,4 +1,8 @@
-// Translates what happens to one topic's jobs (schedule, cancel, pause, claim) into changes of their rows.
+// Translates what happens to one topic's jobs (schedule, cancel, pause, claim) into changes of their rows. A job is a record that
+// the scheduler appends to the topic later, once or at an interval. A row is the latest record of a key in the scheduler's own
+// topic (rows.ts). Each job has a `job` row and a timer, a row that says when it is due.
+//
+// A repeating job's author is the client that scheduled it. The job is paused while its author may not write (paused.ts).
 //
 // To claim a due job is to commit to sending it. Say a job that repeats each minute is due at 13:00. `claim` deletes its timer,
 // adds one for 13:01, and puts its record into the `sending` row. These changes are in one batch, so a failover cannot separate
@@ -29,17 +33,21 @@ export interface DueTimer extends Timer {
   readonly isPostponed?: true;
 }
 
+/**
+ * The batches that are being appended to the topic, and the IDs of the repeating jobs in them. A new scheduler sends them again.
+ */
 export interface SendingRow {
   readonly batches: readonly OutgoingBatch[];
   readonly repeatIds: readonly string[];
 }
 
-/** A job that repeats from a time further in the past starts with its next repeat. */
+/** If a repeating job's first time is further in the past than this, that run is skipped, and it starts with its next repeat. */
 const lateMsMax = 60_000;
 const postponedMs = 600_000;
+/** The most jobs, and bytes, that one claim takes. */
 const claim = { countMax: 500, sizeMax: 512 << 10 };
 const batchHeaderSize = 61;
-/** These differ between two calls that schedule the same job. */
+/** Tracing headers differ between two calls that schedule the same job, so `digestOf` ignores them. */
 const traceHeaders = ['traceparent', 'tracestate', 'baggage'];
 
 /** Decides what changes in the rows of one topic's jobs. It changes its memory at once, before the rows are stored. */
@@ -77,7 +85,10 @@ export class TopicJobs {
     return this.#timers;
   }
 
-  /** Returns the timers for the next `claim`. Those of a deleted topic are all due. */
+  /**
+   * Returns the timers for the next `claim`, or none while a send is in flight. `route` is undefined if the topic has been
+   * deleted. All its timers then count as due, so that its jobs are removed.
+   */
   due(route: TopicRoute | undefined, nowMs: number): readonly Timer[] {
     const due: Timer[] = [];
     let sizeLeft = Math.min(claim.sizeMax, route?.batchSizeMax ?? claim.sizeMax) - batchHeaderSize;
@@ -97,7 +108,7 @@ export class TopicJobs {
     }
   }
 
-  /** Returns false if the job was paused already. */
+  /** Replaces the job's `due` row by a `paused` row. Returns false if the job was paused already. */
   pause(timer: Timer, reason: string, nowMs: number): boolean {
     const isNew = !this.paused.has(timer);
     this.paused.add(timer, reason);
@@ -124,10 +135,11 @@ export class TopicJobs {
     const { nowMs } = workingSet;
     const digest = everyMs === undefined ? undefined : digestOf(job);
     const old = this.#find(workingSet, id);
+    // This request has already stored the job, and is being repeated.
     if (old !== undefined && request !== undefined && old.fields.request === request)
       return { atMs: dueMsOf(old.fields), isNew: true };
     if (old?.isDeleted === false && digest !== undefined && old.fields.hash === digest) {
-      // Another client takes the job over, and its time stays.
+      // If another client schedules the identical job, that client becomes its author, and the due time stays.
       if (old.fields.author !== author) {
         this.#removeTimer(old.fields, nowMs);
         this.#add(workingSet, id, { ...old.fields, author }, JSON.stringify(record), dueMsOf(old.fields));
@@ -144,7 +156,7 @@ export class TopicJobs {
   }
 
   cancel(workingSet: WorkingSet, id: string, given: string | undefined): boolean {
-    // A caller may use one request ID to schedule a job and to cancel it.
+    // The prefix tells this request from the one that scheduled the job, because a caller may use the same ID for both.
     const request = given && `cancel ${given}`;
     const old = this.#find(workingSet, id);
     if (request !== undefined && old?.fields.request === request) return true;
@@ -171,7 +183,9 @@ export class TopicJobs {
     return true;
   }
 
-  /** Ends or advances the due jobs, and returns their batches. From then on, they cannot be cancelled. */
+  /**
+   * Deletes each due job, or moves it to its next time, and returns the batches to send. These runs can no longer be cancelled.
+   */
   claim(workingSet: WorkingSet, due: readonly DueTimer[], route: TopicRoute | undefined): readonly OutgoingBatch[] {
     const { nowMs } = workingSet;
     const records: JobRecord[] = [];
@@ -224,7 +238,7 @@ export class TopicJobs {
     this.#rows.endBatch();
   }
 
-  /** Must be called before a batch with changes of this topic ends. */
+  /** Writes the topic's job count and lowest position, if they have changed. Call it before a batch with such changes ends. */
   putTopicRow(nowMs: number): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
@@ -250,6 +264,7 @@ export class TopicJobs {
   #removeTimer(job: JobRow, nowMs: number): void {
     const position = parseHex(job.position);
     const isPaused = this.paused.delete(position, job.author);
+    // While paused jobs are still being loaded, a repeating job may have either kind of timer row, so both are deleted.
     const mayBePaused = isPaused || (job.author !== undefined && this.paused.stored.needsLoad);
     if (mayBePaused) this.#rows.putTimer('paused', this.topic.topicId, position, undefined, nowMs);
     if (!isPaused) this.#rows.putTimer('due', this.topic.topicId, position, undefined, nowMs);

@@ -23,7 +23,7 @@ interface Slot<T> {
 
 /**
  * A full cache keeps a value that was used this recently, so that readers take turns instead of evicting each other's downloads.
- * A slow reader's value is kept for at most `protectedMsMax`.
+ * A slow reader's value is protected for at most `protectedMsMax`.
  */
 const protectedMs = 5000;
 const protectedMsMax = 30_000;

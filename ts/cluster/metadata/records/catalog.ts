@@ -1,5 +1,9 @@
-// The four kinds of records that recovery reads before any TypeScript runs. They have fixed layouts, which
-// native/src/storage/topics/record.rs describes. Any other state of a topic belongs in records.proto.
+// Encodes and decodes the four records of the cluster's metadata log that make up the catalog: which topics exist, with their
+// partition counts and log settings. record.ts uses `catalogKinds`, which has a type number and a codec for each.
+//
+// When a node starts, its Rust storage engine reads these records to recover the logs, before any TypeScript has read the
+// metadata. They therefore have fixed binary layouts, which native/src/storage/topics/record.rs describes and this file must
+// match. Any other state of a topic belongs in the Protobuf records of records.proto.
 
 import { type TopicId, topicIdBytes } from '@millrace/protocol/ids';
 import type { CompleteSettings } from '../../../model/config/topic-settings.js';
@@ -78,7 +82,9 @@ function decodeTopicId(fields: FieldReader): TopicId {
   return toTopicId(fields.raw(16));
 }
 
+/** The stored form of a retention limit of -1. */
 const unlimited = 2n ** 64n - 1n;
+/** A durability is stored as its index in this list. */
 const durabilities = ['fsync', 'buffered'] as const;
 const flagBits = { logAppendTime: 1, skipsRecordValidation: 2 } as const;
 

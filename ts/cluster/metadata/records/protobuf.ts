@@ -1,8 +1,12 @@
-// The codecs of the kinds in records.proto. protobufjs reads and writes the bytes. Its messages inherit their defaults and hold
-// numbers for enums, so each is converted to and from the plain value that generated/schema.ts declares.
+// Encodes and decodes the records of the cluster's metadata log that records.proto defines. record.ts uses `protobufKinds`, which
+// has a type number and a codec for each kind of record.
 //
-// Protobuf readers normally skip what they do not know. Every node must build the same image, so here an unknown field or enum
-// value is an error.
+// protobufjs reads and writes the bytes. Its message objects are awkward to use: they inherit default values from a prototype,
+// and hold numbers for enums. So a `Converter` translates between such a message and the plain object that generated/schema.ts
+// declares, in which an enum is its name in lower case. The converters are built once, from the schema.
+//
+// Protobuf readers normally skip what they do not know. Every node must derive the same metadata from the log, so here an unknown
+// field or enum value is an error.
 
 import { assert } from '@millrace/common/assert';
 import { messageOf } from '@millrace/common/result';
@@ -11,7 +15,7 @@ import protobuf from 'protobufjs/light.js';
 import { BadField, checkedText, type Kind, toTopicId, UnknownField } from './fields.js';
 import { descriptor, kindNumbers, type ProtobufRecord } from './generated/schema.js';
 
-/** The schema decides the types of both sides. */
+/** Converts one value between its plain form and its protobufjs form. Their types depend on the schema, so they are `unknown`. */
 interface Converter {
   toMessage(value: unknown): unknown;
   toPlain(value: unknown): unknown;
@@ -30,9 +34,11 @@ const scalars: Readonly<Record<string, Converter>> = {
   sint32: integer(-(2 ** 31), 2 ** 31 - 1),
   uint32: integer(0, 2 ** 32 - 1),
   uint64: integer(0, Number.MAX_SAFE_INTEGER),
+  // Every `bytes` field of the schema is a topic ID.
   bytes: { toMessage: topicIdBytes, toPlain: toTopicId },
 };
 
+// The message `Kinds` is a directory: it has a field for each kind of record, whose field number is the kind's number.
 const { fieldsById } = protobuf.Root.fromJSON(descriptor).resolveAll().lookupType('Kinds');
 
 export const protobufKinds: readonly Kind<ProtobufRecord>[] = Object.entries(kindNumbers).map(([type, kind]) => {
@@ -120,7 +126,7 @@ function enumConverter({ name, values, valuesById }: protobuf.Enum): Converter {
   };
 }
 
-/** protobufjs would silently wrap or round a number outside this range. */
+/** A converter that rejects anything but an integer from `min` to `max`, which protobufjs would silently wrap or round. */
 function integer(min: number, max: number): Converter {
   const checked = (value: number) =>
     Number.isInteger(value) && value >= min && value <= max ? value : reject(`${value} is not an integer from ${min} to ${max}`);
@@ -130,7 +136,7 @@ function integer(min: number, max: number): Converter {
   };
 }
 
-/** Also sorts the keys, so that equal maps have equal bytes. */
+/** Converts each value of a map. It also sorts the keys, so that equal maps are encoded as equal bytes. */
 function mapValues(map: Fields, convert: (value: unknown) => unknown): Fields {
   const keys = Object.keys(map).sort();
   return Object.fromEntries(keys.map((key) => [checkedText(key), convert(map[key])]));

@@ -1,3 +1,11 @@
+// A compact map from partition to committed offset, for one consumer group and one topic. stored-group.ts has one for each topic
+// of a group.
+//
+// A coordinator keeps all groups in memory, and most groups of an old cluster are abandoned, so the size of an offset matters.
+// Instead of an object, each gets a row of four numbers (32 bytes) in one flat array. Offsets 70 and 95 in partitions 0 and 3,
+// both committed in leader epoch 2 at time t, are `[0, 70, 2, t, 3, 95, 2, t]`. The other fields of a commit are nearly always
+// the same, and are stored only where they differ.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import type { CommittedOffset } from '../../../model/groups/group-requests.js';
@@ -7,12 +15,13 @@ type RareFields = Pick<CommittedOffset, 'metadata' | 'topicId' | 'expiresAtMs'>;
 const rowLength = 4;
 const noEpoch = Number.NEGATIVE_INFINITY;
 
-/** A group's committed offsets in one topic, in 32 bytes each, because most groups of an old cluster are abandoned. */
+/** A group's committed offsets in one topic, by partition. */
 export class TopicOffsets {
-  /** For each partition in order: its index, offset, leader epoch and commit time. V8 stores such an array as doubles. */
+  /** The rows, sorted by partition: partition, offset, leader epoch and commit time. V8 stores such an array as doubles. */
   readonly #rows: number[] = [];
+  /** The other fields of every offset that has no entry in `#rare`. */
   readonly #usual: RareFields;
-  /** By partition. Absent until an offset differs from `#usual`. */
+  /** The other fields of the offsets in which they differ from `#usual`, by partition. The map is created on first use. */
   #rare: Map<number, RareFields> | undefined;
 
   constructor(topicId: TopicId | undefined) {
@@ -59,7 +68,7 @@ export class TopicOffsets {
     return { offset: rows[at + 1] as Offset, leaderEpoch, metadata, topicId, committedAtMs: rows[at + 3] as number, expiresAtMs };
   }
 
-  /** Where the partition's row is, or would be inserted. */
+  /** Returns the index in `#rows` at which the partition's row starts, or would be inserted. */
   #rowOf(partition: number): number {
     let low = 0;
     for (let high = this.size; low < high;) {

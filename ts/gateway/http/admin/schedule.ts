@@ -1,3 +1,10 @@
+// The admin API's handlers that schedule, cancel and list jobs. A job is a record that the cluster appends to a topic later, once
+// or at an interval (docs/internals/scheduler.md). The handlers validate a request, pass it to the scheduler service, which
+// stores the jobs, and write the audit log.
+//
+// A repeating job is stored with its author, the identity of the client that scheduled it, because each run needs that client's
+// permissions. A visitor is the holder of a limited token, typically a web page. It may not use jobs at all.
+
 import { bufferOf } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
@@ -18,7 +25,10 @@ type RequestedJob = NonNullable<AdminRequest<'changeSchedule'>['jobs']>[number];
 
 const { idsMax, idLengthMax, sizeMax } = scheduleLimits;
 const tooLarge: Failure = { error: 'batch-too-large', message: jobTooLarge };
-/** A job that repeats would outlast the visitor's limits and its revocation, and a topic's IDs are not separated by subject. */
+/**
+ * Visitors are refused for two reasons. A repeating job would keep writing beyond the visitor's limits, and after its token was
+ * revoked. And all clients share a topic's job IDs, so one visitor could replace or cancel another's job.
+ */
 const notForVisitors: Failure = {
   error: 'topic-authorization-failed',
   message: 'a visitor cannot use scheduled jobs; ask a backend to',
@@ -33,10 +43,14 @@ const isVisitor = ({ access }: AdminContext) => access.requester.principal.visit
 const scheduler = ({ operations }: AdminContext) => remoteService<SchedulerService>(operations.services, 'scheduler');
 const base64 = (bytes: Uint8Array | null) => bytes && bufferOf(bytes).toString('base64');
 
-/** Applies the topic's rules now, while the caller can still learn that its record breaks one. */
+/**
+ * Validates a job, and converts it to the form that the scheduler stores. The record is checked as if it were produced now,
+ * because once the job is due, the client can no longer be told that the topic rejects it.
+ */
 async function checkJob(context: AdminContext, topic: TopicRoute, job: RequestedJob): Promise<Result<NewJob, Failure>> {
   const { operations, caller, access, transport } = context;
   const { atMs, delayMs, everyMs } = job;
+  // Only a caller inside this process may name the author. A restore from a backup does, to keep the original one.
   const restored = transport.isInProcess ? job.author : undefined;
   if (everyMs !== undefined && access.isEnforced && (restored ?? caller.login) === undefined) return failed(needsLogin);
   const author = everyMs === undefined ? undefined : (restored ?? authorOf(operations, caller, access, topic.name));
@@ -52,7 +66,7 @@ async function checkJob(context: AdminContext, topic: TopicRoute, job: Requested
   if (failure !== undefined) return failed(failure);
   const pairs = headers.map((header) => [bufferOf(header.name).toString(), base64(header.value)] as const);
   const stored = { key: base64(key), value: base64(value), headers: pairs, partition };
-  // A restore must be able to schedule the job again.
+  // A restore sends the record in its stored form, with base64, so that form too must fit in a request.
   return Buffer.byteLength(JSON.stringify(stored)) > sizeMax ? failed(tooLarge) : ok({ ...job, record: stored, author });
 }
 
@@ -76,9 +90,10 @@ export const scheduleHandlers = {
       change.jobs.filter(({ author }) => repeats === (author !== undefined)).map(({ id }) => id);
     audit('schedule-jobs', idsOf(false));
     audit('schedule-repeating-jobs', idsOf(true));
-    // Cancelling needs no quota, so an ID that was not scheduled must not fill the audit log.
+    // Only the IDs that were really cancelled are audited. Cancelling costs no quota, so unknown IDs could flood the audit log.
     audit('cancel-jobs', changed.ok ? cancel.filter((_, index) => changed.value.cancelled[index]) : cancel);
     return mapped(changed, ({ jobs: stored, cancelled }) => {
+      // The scheduler saw only the valid jobs. Merge its results with the errors of the others, in the request's order.
       let next = 0;
       return { jobs: checked.map((job) => (job.ok ? { ...stored[next++] } : { error: errorJson(job.error) })), cancelled };
     });

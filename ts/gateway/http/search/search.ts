@@ -161,7 +161,7 @@ export class Search {
     return this.#whenScheduled((done) => listOffsets(this.#context.operations.leaders, request, done));
   }
 
-  /** Runs an operation as part of the request, so that it waits for the request scheduler and its time is charged to the client. */
+  /** Runs an operation as part of the request, so that it waits for the request scheduler and is charged to the client. */
   #whenScheduled<T>(operation: (done: (result: Result<T, Failure>) => void) => void): Outcome<T> {
     return new Promise((resolve) => this.#context.requests.runWhenScheduled(() => operation(resolve)));
   }

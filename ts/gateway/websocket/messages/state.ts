@@ -1,3 +1,11 @@
+// The WebSocket handlers that read one key (`getRecord`) and write it conditionally (`writeRecord`). The SDK's `get` sends the
+// first. Its `update` sends both: it reads the key, and writes the new value if the key has not changed (docs/internals/keys.md).
+//
+// To keep the updates of a hot key from failing each other, an update can wait for a turn: a short period in which the other
+// updates of that key wait (../../operations/key-turns.ts). A read with `turnMs` above 0 belongs to an update. It takes a turn if
+// its previous write had a conflict, or if the leader reports that another client has one. The write ends the turn. A
+// `writeRecord` without a `change` only ends the turn.
+
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { TopicRoute } from '../../../model/ports.js';
@@ -16,17 +24,18 @@ export const getRecord: MessageHandler<'getRecord'> = (context, requestId, body,
   const { topic, turnMs, hasConflicted } = body;
   const key = new Uint8Array(body.key);
   const connection = runningQueue() as RequestQueue;
-  const updated = turnMs === 0 ? undefined : findUpdatable(operations, access, topic, key);
-  if (updated?.ok === false) return context.fail(requestId, updated.error);
+  const topicToUpdate = turnMs === 0 ? undefined : findUpdatable(operations, access, topic, key);
+  if (topicToUpdate?.ok === false) return context.fail(requestId, topicToUpdate.error);
   const read = (hasTurn: boolean) =>
     lookUpKey(tables, { topic, key, access, flow: subscriptions.flow }, (result) => {
-      if (updated && !hasTurn && result.ok && result.value.answer?.isContended) return readInTurn(updated.value);
+      if (topicToUpdate && !hasTurn && result.ok && result.value.answer?.isContended) return readInTurn(topicToUpdate.value);
       const { partition, batch } = (result.ok && result.value.record?.isTombstone === false && result.value.record) || {};
       if (!result.ok || !context.canSend(batch?.length ?? 0)) {
-        if (updated && hasTurn) operations.turns.end(updated.value, key, connection);
+        if (topicToUpdate && hasTurn) operations.turns.end(topicToUpdate.value, key, connection);
         return context.fail(requestId, result.ok ? tooMuchUnread : result.error);
       }
       const { topicId, answer } = result.value;
+      // The key has no later record below this offset. The client sends it back as part of its write's condition.
       const position = answer && { topicId: topicIdBytes(topicId), offset: answer.position };
       context.respondImmediately(requestId, { getRecord: { partition, batch, position, hasTurn } });
     });
@@ -38,7 +47,7 @@ export const getRecord: MessageHandler<'getRecord'> = (context, requestId, body,
       turnMs,
       inRequest(() => read(true)),
     );
-  if (updated && hasConflicted) readInTurn(updated.value);
+  if (topicToUpdate && hasConflicted) readInTurn(topicToUpdate.value);
   else read(false);
 };
 

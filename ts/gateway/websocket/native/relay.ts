@@ -13,8 +13,8 @@ import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress
 const pathOnly = 0o10000000;
 
 /**
- * How many connections to the HTTP server start in one iteration of the event loop, which is when it accepts them. Connecting to a
- * Unix socket fails at once if its backlog is full, and that of uWebSockets.js is fixed at 512.
+ * How many connections to the HTTP server start in one iteration of the event loop, which is when it accepts them. Connecting to
+ * a Unix socket fails at once if its backlog is full, and that of uWebSockets.js is fixed at 512.
  */
 const connectsPerIterationMax = 128;
 

@@ -1,5 +1,15 @@
-// Restores scheduled jobs. The backup has the log of __scheduled_jobs, whose rows name topic IDs that differ between clusters. The
-// jobs that were pending at its end are therefore scheduled again. One that was being sent may also be in its topic, and is repeated.
+// Restores scheduled jobs from a backup, as one step of restore.ts. A scheduled job is a record that the cluster is to append to
+// a topic later (docs/internals/scheduler.md). The parameter `job` is something else: the running restore.
+//
+// The backup has the log of __scheduled_jobs, the scheduler's own topic. That cannot simply be copied, because its keys contain
+// topic IDs, which differ between clusters. So this file finds the jobs that were pending at the end of the log, and schedules
+// them again through the admin API. It uses three kinds of records:
+//
+// - `job/TOPIC_ID/ID` has a job's record and times.
+// - `due/TOPIC_ID/POSITION` or `paused/TOPIC_ID/POSITION` exists while the job is pending. The position contains the due time and
+//   the offset of the `job` record.
+// - `sending/TOPIC_ID` has the batches that were being appended. They are scheduled again too, so a record that had already
+//   reached its topic appears twice.
 
 import { bufferOf } from '@millrace/common/bytes';
 import type { AdminRequest } from '@millrace/protocol/admin/generated/api';
@@ -22,7 +32,10 @@ const overdueSizeMax = 64 << 20;
 const textOf = (bytes: Uint8Array | null | undefined, encoding?: 'base64') => (bytes ? bufferOf(bytes).toString(encoding) : null);
 const requested = ({ headers, ...rest }: JobRecord) => ({ ...rest, encoding: 'base64', headers: Object.fromEntries(headers) });
 
-/** All requests have one ID, so a resumed restore may repeat this: the scheduler recognizes the jobs that it has restored. */
+/**
+ * Schedules the pending jobs of `topics`, in as few requests as the API's limits allow. All requests have the same request ID. If
+ * an interrupted restore runs this again, the scheduler therefore recognizes the jobs that it already has.
+ */
 export async function restoreScheduledJobs(
   job: Job,
   cluster: ClusterClient,
@@ -50,7 +63,10 @@ export async function restoreScheduledJobs(
   for (const waiting of unsent.values()) await send(waiting);
 }
 
-/** Overdue jobs are sent in the order in which they are scheduled, so they are sorted, as many at a time as fit in memory. */
+/**
+ * Passes on the jobs that are not due yet, and holds back the overdue ones to yield them sorted by due time, 64 MiB at a time.
+ * The scheduler sends an overdue job as soon as it gets it, so this keeps their order.
+ */
 async function* overdueLast(jobs: AsyncIterable<[string, PendingJob]>): AsyncGenerator<[string, PendingJob]> {
   const overdue: [string, PendingJob][] = [];
   const takeOverdue = () => overdue.splice(0).sort(([, a], [, b]) => (a.atMs ?? 0) - (b.atMs ?? 0));
@@ -93,7 +109,7 @@ async function* pendingJobs(reader: BackupReader, log: PartitionBackup): AsyncGe
   }
 }
 
-/** scheduler/rows.ts describes the keys. */
+/** Yields each record of the log, with its key split into KIND/TOPIC_ID/NAME (../../scheduler/rows.ts). */
 async function* rowsOf(reader: BackupReader, log: PartitionBackup) {
   for await (const batches of reader.read(log)) {
     for (const record of batches.flatMap(({ bytes }) => recordsIn(bytes))) {

@@ -92,7 +92,11 @@ function isIncluded(config: SourceConfig, kind: 'schema' | 'table' | 'column', n
 
 /** Whether the settings select a table. The sink's offsets table never is, because each copied change would change it again. */
 export function selectsTable(config: SourceConfig, table: TableName): boolean {
-  return table.name !== offsetsTableName && isIncluded(config, 'schema', table.schema) && isIncluded(config, 'table', displayName(table));
+  return (
+    table.name !== offsetsTableName &&
+    isIncluded(config, 'schema', table.schema) &&
+    isIncluded(config, 'table', displayName(table))
+  );
 }
 
 export function selectsColumn(config: SourceConfig, table: TableName, column: string): boolean {
