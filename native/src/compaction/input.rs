@@ -1,4 +1,6 @@
-//! Reads the batches of a segment in order and verifies each one.
+//! The file access of a compaction pass. `SegmentReader` reads a segment's batches in order and verifies each one, for both steps
+//! of the pass (`survey.rs` and `filter.rs`). All reads and writes of segments go through `Disk`, which counts their bytes and
+//! lets the caller throttle or cancel the pass.
 
 use super::{CleanError, CleanStats, Proceed};
 use crate::io::disk::task::Files;
@@ -82,7 +84,7 @@ impl Place<'_> {
 
 pub struct ReadBuffers {
     chunk: AlignedBuffer,
-    /// A batch that spans chunks.
+    /// A copy of the current batch, if it does not lie wholly within one chunk.
     assembled: Vec<u8>,
     batch_size_max: usize,
 }

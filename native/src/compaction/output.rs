@@ -1,5 +1,8 @@
 //! Writes the segment that replaces a group of adjacent segments. Nothing is written until the group differs from its first
 //! segment, so a segment that a pass does not change costs no write and no disk space.
+//!
+//! Say a segment of 100 MiB has its first obsolete record at 60 MiB. Up to there, `push` only builds the index. `mark_changed`
+//! then copies the first 60 MiB from the old file, and each later batch that is kept is appended to that copy.
 
 use super::CleanError;
 use super::input::{Disk, Place};
@@ -62,7 +65,7 @@ impl<'a> Group<'a> {
         self.mark_changed(disk).await
     }
 
-    /// Whether the pass might lack the disk space for `next`, if all of the group's current segment stays.
+    /// Whether the pass might lack the disk space for `next`, assuming that the group's current segment loses no record.
     pub fn may_crowd_out(&self, next: &PlannedSegment) -> bool {
         self.size() + self.last.size + next.size > self.size_max
     }

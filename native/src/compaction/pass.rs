@@ -1,4 +1,9 @@
-//! One pass over a plan: the survey, then the filter over each segment up to where the survey ended.
+//! Runs one compaction pass over the closed segments that the store has listed in a `CleaningPlan`. A thread of the cleaner's
+//! pool calls `clean` (binding/cleaner.rs).
+//!
+//! The pass first finds the last record of each key in the part of the log that is not yet compacted (`survey.rs`). That step
+//! ends early if its memory is full. The pass then copies each segment up to that point, without the obsolete records
+//! (`filter.rs`), and merges small neighbors into one file (`output.rs`). The store later swaps the new files into the log.
 
 use super::filter::{Filter, Filtered};
 use super::input::{Disk, ReadBuffers, SegmentReader};

@@ -4,6 +4,10 @@
 //! disk forgets it in a power cut. A and C are then a majority without the entry, and their leader would overwrite it on B.
 //! A voter that starts therefore first hears how long the other logs are, and votes only for the longest. Every voter
 //! without a leader announces its log in a pre-vote request on each tick, so this needs no message of its own.
+//!
+//! `VoteGuard` filters the messages before Raft sees them. In the example, A restarts while B is down, so A does not vote until
+//! it has heard from B or its wait has run out. A *witness* ends the wait early. It is a voter that kept running, and has
+//! confirmed that it holds every committed entry which A may have lost.
 
 use super::stored::StoredLog;
 use raft::eraftpb::{Message, MessageType};
@@ -12,7 +16,8 @@ use std::collections::BTreeMap;
 /// The terms that a voter skips when it stops waiting. An absent voter may hold entries of terms that the others have forgotten,
 /// and Raft takes two entries with the same index and term for the same entry.
 const TERMS_SKIPPED: u64 = 100;
-/// With a witness no entry is lost, but a last vote may be. So few terms do not make the nodes doubt their leaders.
+/// The terms that a voter skips when it relies on a witness. No entry is lost then, but its last vote may be. The number is
+/// small, so that the jump does not make the nodes doubt their leaders.
 const TERMS_SKIPPED_WITH_WITNESS: u64 = 10;
 /// A witness is relied on after this many ticks, in which a leader or the absent voters usually show up.
 const WITNESS_TICKS: u32 = 3;
@@ -83,7 +88,8 @@ impl VoteGuard {
         self.ticks_left += added;
     }
 
-    /// That many other voters include one of every majority that this node was ever part of.
+    /// Whether enough other voters have announced their logs that every majority which includes this node also includes one of
+    /// them. With three voters, that takes both others. With five, it takes three.
     fn has_heard_enough(&self, voters: &[u64]) -> bool {
         self.announced.len() >= (voters.len() + 1 - majority(voters)).min(voters.len().saturating_sub(1))
     }

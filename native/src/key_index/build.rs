@@ -1,4 +1,7 @@
-//! Writes runs: a new one from the log, or one that replaces several.
+//! Writes the files of the key index, which finds a key's records without a scan of the log. Such a file is a *run*. It covers a
+//! range of offsets, and maps each key to its *postings*: the offset, timestamp and file position of each of its records. A
+//! *chunk* is a group of one key's postings. `indexer.rs` decides when to write a new run from the log, and when to replace
+//! several runs by one.
 //!
 //! `index_after` reads the records after the last run, collects their postings in memory, and writes them in key order. The run
 //! ends early if that memory is full. `merge` streams its inputs, which are already sorted, so it does not read the log.
@@ -57,7 +60,7 @@ pub fn index_after(disk: &mut Disk, log: &LogView, last: Option<&SortedRun>, lim
     SortedRun::write(disk, log, extent, limits.block_size, |disk, tree| entries.write(disk, tree, limits.chunk_postings_max))
 }
 
-/// Chunks are copied as they are, unless retention has deleted their records.
+/// Merges consecutive runs into one. Chunks are copied as they are, unless retention has deleted their records.
 pub fn merge(disk: &mut Disk, log: &LogView, runs: &[Arc<SortedRun>], limits: Limits) -> IoResult<Arc<SortedRun>> {
     let depends_on = runs.iter().map(|run| run.extent.depends_on).max().expect("a merge has inputs");
     let extent = Extent { base: runs[0].extent.base.max(log.earliest), depends_on, ..runs[runs.len() - 1].extent };
@@ -111,7 +114,7 @@ impl Builder {
         Ok(())
     }
 
-    /// Stops within the batch if the memory is full. Returns the bytes decoded.
+    /// Adds a posting for each unread record of the batch, and stops within it if the memory is full. Returns the bytes decoded.
     fn add_batch(&mut self, header: &BatchHeader, batch: &[u8], position: u64) -> IoResult<u64> {
         let position = u32::try_from(position + u64::from(header.size)).map_err(|_| DAMAGED)? - header.size;
         let (is_aborted, crc) = (self.aborted.covers(header), crc32c(&batch[..HEADER_SIZE]));
@@ -133,7 +136,7 @@ impl Builder {
     }
 }
 
-/// Postings in offset order, each with the place of its encoded key.
+/// The postings of a new run in offset order, each with the range of its encoded key in `keys`.
 #[derive(Default)]
 struct Entries {
     postings: Vec<(Posting, Range<u32>)>,
@@ -141,7 +144,8 @@ struct Entries {
     size_max: usize,
 }
 
-/// The first bytes in which keys can differ, and the index of a posting. Most comparisons need only the bytes.
+/// The eight bytes of a key that follow the prefix which all keys share, and the index of its posting. Sorting by these bytes
+/// first avoids most comparisons of whole keys.
 type SortKey = (u64, u32);
 
 impl Entries {

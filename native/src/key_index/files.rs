@@ -1,4 +1,8 @@
-//! Blocking, buffered access to the files of one step or one select.
+//! Blocking, buffered file access for the key index, whose work runs on background threads.
+//!
+//! Each unit of work gets its own `Disk`: one step of the indexer, which writes at most one index file, or one query (a
+//! *select*). The `Disk` counts the bytes read, so that the work can be bounded. Once the index is closed, it fails every further
+//! operation, because the directory may then belong to another index.
 
 use crate::io::{AlignedBuffer, BLOCK_SIZE, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode};
 use std::ops::Range;
@@ -10,7 +14,7 @@ pub const DAMAGED: IoError = IoError::MEDIA;
 const CLOSED: IoError = IoError::NOT_FOUND;
 const BUFFER_SIZE: usize = 256 << 10;
 
-/// Closes its files when it is dropped.
+/// The file access of one unit of work. It closes its files when it is dropped.
 pub struct Disk<'io> {
     io: Blocking<'io>,
     open: Vec<FileId>,
@@ -35,7 +39,7 @@ impl<'io> Disk<'io> {
 
     fn close(&mut self, file: FileId) {
         self.open.retain(|open| *open != file);
-        // A write that has failed unnoticed leaves a wrong checksum.
+        // The error is ignored. A write that has failed unnoticed leaves a wrong checksum, which a reader detects.
         let _ = self.io.close(file);
     }
 
@@ -51,7 +55,8 @@ impl Drop for Disk<'_> {
     }
 }
 
-/// Reads whole blocks, which allows direct I/O. It reads ahead only as far as it has just been read in sequence.
+/// Reads whole blocks, which allows direct I/O. Its read-ahead grows with the bytes that were read in sequence, up to
+/// `BUFFER_SIZE`. A scan therefore gets large reads, and a lookup reads only the blocks that it needs.
 pub struct FileReader {
     file: FileId,
     size: u64,

@@ -1,4 +1,6 @@
-//! Decides which runs a replica keeps, and which one to write next.
+//! Keeps a replica's key index up to date, in the background. The index consists of *runs*: immutable files that each map the
+//! keys of one range of offsets to their records. This file decides which runs to keep, and which one to write next. A *select*
+//! is one query of the index, and a log is *quiet* once it has not grown for a second.
 //!
 //! Each step first drops the runs that no longer match the log. It then merges the newest runs, or indexes new records.
 //!
@@ -19,10 +21,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Runs are merged when the result is this many times as large as the oldest. Catching up with the log comes before fast reads.
+/// Runs are merged when the result is this many times as large as the oldest of them. The factor is higher while the index is
+/// behind, because catching up with the log matters more than fast reads.
 const GROWTH_CAUGHT_UP: u64 = 4;
 const GROWTH_BEHIND: u64 = 32;
-/// When a log becomes quiet, each byte of new runs pays for merging this many.
+/// When a log becomes quiet, the indexer may merge this many bytes for each byte of runs that it has newly built.
 const QUIET_MERGE_FACTOR: u64 = 8;
 const MERGE_INPUTS_MAX: usize = 64;
 /// A merge holds up the shard's other indexes, and needs the disk space of its inputs once more.
@@ -69,7 +72,7 @@ impl Indexer {
         if self.outdated.is_empty() { &self.runs } else { &self.outdated }.clone()
     }
 
-    /// Call it after each step, once selects have the new runs.
+    /// Deletes the files of dropped runs. Call it after each step, once selects have been given the new runs.
     pub fn delete_obsolete(&mut self, disk: &mut Disk) {
         self.obsolete.drain(..).for_each(|path| disk.delete(&path));
     }

@@ -1,4 +1,6 @@
-//! A snapshot of a log's segments, offsets and leader epochs, by which the index's threads work without touching the store.
+//! A snapshot of a log's segments, offsets and leader epochs. The key index runs on background threads, which must not touch the
+//! store, so the shard's thread hands them a `LogView` from time to time. A *run* is one file of that index, and covers a range
+//! of offsets.
 //!
 //! The store never tells the index of a truncation. Say a run ends at 96, and offset 95 had leader epoch 7. The replica truncates
 //! to 90, and grows again in epoch 8. The next view has epoch 8 at offset 95, so `holds` rejects the run.
@@ -13,13 +15,13 @@ use crate::storage::types::partition_record::CompactionProgress;
 use crate::storage::types::{Generation, Offset, PartitionId};
 use std::path::PathBuf;
 
-/// The files may change after the view was taken. Checksums and `holds` catch that.
+/// The log at one moment. Its files may change after the view was taken, which checksums and `holds` detect.
 pub struct LogView {
     pub(super) partition: PartitionId,
     pub(super) directory: PathBuf,
-    /// Their sizes count only what has been written to their files.
+    /// The log's segments. Their sizes count only what has been written to their files.
     pub(super) segments: Vec<Segment>,
-    /// The log start offset with tiered storage, and without.
+    /// `earliest` is the log start offset including tiered storage, and `start` is the first offset on this disk.
     pub(super) earliest: Offset,
     pub(super) start: Offset,
     /// The records below this offset are in their files, and their transactions have ended.
@@ -81,7 +83,9 @@ impl LogView {
         !run.is_damaged() && end <= self.log_end && (end <= self.start || self.epoch_before(end) == epoch)
     }
 
-    /// The size of the cleaner's last segment. A crash can undo a swap, and another pass can then reuse its generation.
+    /// The size of the last segment that compaction wrote. A run stores it beside the log's generation, which numbers the
+    /// compaction passes. The generation alone does not identify the files: a crash can undo a pass, and another pass can then
+    /// get the same number.
     pub(super) fn cleaned_size(&self) -> u64 {
         self.segments.iter().rfind(|segment| segment.generation != Generation::APPENDED).map_or(0, |segment| segment.size)
     }

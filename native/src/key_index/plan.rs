@@ -1,4 +1,6 @@
-//! Finds the postings that a query wants, and sorts them by offset.
+//! Finds the postings that a query of the key index wants, and sorts them by offset. A *posting* locates one record in the log.
+//! The index keeps them in immutable files (*runs*), in *chunks* that each belong to one key. `select.rs` calls this for each
+//! read of the index (a *select*), and then reads the records.
 //!
 //! Runs are in key order, but results are in offset order. Say a query matches `a` at 80, `b` at 37 and `z` at 2. Its first
 //! record belongs to its last key, so even the first page needs a walk over all wanted keys. That walk is a *pass*. Its sorted
@@ -22,7 +24,8 @@ use std::sync::Arc;
 /// A pass gives up when it has visited this many chunks and postings for each offset in its range, because a scan of the log is
 /// then cheaper.
 const VISITS_PER_OFFSET: u64 = 32;
-/// A history that needs many passes gives up sooner. Its scan reads at most this many records for each that it returns.
+/// A history (a query for all records of its keys) that needs many passes gives up sooner: once it has made more than one visit
+/// for this many offsets. A scan of the log then reads about this many records for each that it returns, or fewer.
 const OFFSETS_PER_HISTORY_VISIT: u64 = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,6 +56,7 @@ impl Query {
     }
 }
 
+/// How far the search for one query has come. It is kept between selects (`plan_cache.rs`).
 pub enum Stage {
     Pass(Pass),
     Plan(Arc<Plan>),
@@ -125,7 +129,8 @@ pub struct Pass {
     /// The pass has yet to visit the postings of this key that are below `below`, and those of all later keys.
     key: Vec<u8>,
     below: Offset,
-    /// The key's last wanted posting so far. Whether it is the first of its interval is known only at the next one.
+    /// The current key's oldest wanted posting so far. Postings are visited newest first, so only the next one shows whether this
+    /// is the first of its sampling interval.
     held: Option<Posting>,
 }
 

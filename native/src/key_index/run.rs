@@ -1,4 +1,6 @@
-//! A run: the file `<base offset>-<next offset>-<generation>.keys` in the partition's directory.
+//! A *run*, which is one immutable file of a partition's key index: `<base offset>-<next offset>-<generation>.keys` in the
+//! partition's directory. The generation numbers the log's compaction passes. A *posting* says where one record is in its
+//! segment.
 //!
 //! It maps each key in that range of offsets to its postings, one for each record. A busy key can have millions, so they are
 //! split into *chunks* of at most 64, and each chunk is one entry of a B+ tree. The newest comes first, so the latest record of a

@@ -1,4 +1,6 @@
-//! Serves one select: finds the query's plan (plan.rs), and reads a page of its records from the segment files.
+//! Serves one *select*, which is one read of the key index on behalf of a client. It finds the query's *plan* (plan.rs), which
+//! lists the wanted records in offset order. Each entry is a *posting*, with the record's position in its segment and its CRC. It
+//! then reads one page of those records from the segment files.
 //!
 //! Say the plan has postings at 12, 37 and 80, and the bytes at 80 fail their CRC. The page then has the first two records, and
 //! ends at 80. A select from 80 returns `Found::Nothing`, and the caller reads the log there. Any other record that cannot be
@@ -22,14 +24,14 @@ use std::sync::Arc;
 /// A larger record or batch is left to an ordinary read, which reserves memory for it.
 const RECORD_SIZE_MAX: usize = 1 << 20;
 const DECOMPRESSED_SIZE_MAX: usize = 4 << 20;
-/// A plan that took fewer blocks to make is not worth keeping.
+/// A plan that was made by reading fewer blocks than this is cheap to make again, so it is not cached.
 const CHEAP_READ_BLOCKS_MAX: u64 = 32;
 /// A record is isolated if no other within this many offsets is wanted.
 const ISOLATED_DISTANCE: u64 = 1000;
 
 pub struct Selected {
     pub found: Found,
-    /// The offsets that the index has.
+    /// The range of offsets that the index covers.
     pub indexed: Range<Offset>,
     /// Compaction may have removed tombstones below this offset.
     pub purged_below: Offset,
@@ -52,6 +54,7 @@ pub enum Found {
     Unfinished,
 }
 
+/// What one select reads from: the log, and the files (runs) of its index. `index` is the index's number within its shard.
 pub struct Source<'index> {
     pub index: u64,
     pub log: &'index LogView,
@@ -74,6 +77,7 @@ impl Source<'_> {
         Selected::new(found, indexed, self.log)
     }
 
+    /// Whether the log was compacted after the runs were written. Their offsets are still right, but their positions may not be.
     fn is_outdated(&self) -> bool {
         self.runs.first().is_some_and(|run| run.extent.generation != self.log.compaction.generation)
     }
