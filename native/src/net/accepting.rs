@@ -1,4 +1,9 @@
 //! The steps that open a connection: accepting it, checking the limits, running its TLS handshake and counting its login.
+//!
+//! These are the methods of `Net`, one thread's connection layer, that its tick calls for new connections. A connection is a
+//! *pending login* until it has finished its handshakes and, if the listener requires it, has authenticated. It then counts as a
+//! *client*. The two have separate limits (`login.rs`, `connection_limiter.rs`), so that unauthenticated connections cannot take
+//! the places of clients. A *visitor* is a client with a limited token, typically a web page.
 
 use super::connections::{Connection, Counted, Phase};
 use super::handshakes::STEPS_PER_TICK;
@@ -79,7 +84,8 @@ impl Net {
         Ok(())
     }
 
-    /// Makes a pending login compete as the address that a trusted proxy has forwarded.
+    /// Sets the client address that a trusted proxy has forwarded. Pending logins are evicted by address, and would otherwise all
+    /// count as the proxy's. It has no effect after the login.
     pub fn set_client_address(&mut self, number: ConnectionNumber, address: IpAddr) {
         if let Some(connection) = self.connections.get_mut(number).filter(|connection| connection.counted != Counted::Client) {
             connection.client = address;
@@ -114,7 +120,7 @@ impl Net {
         for _ in (0..).take_while(|step| *step < STEPS_PER_TICK || started.is_some_and(|started| started.elapsed() < budget)) {
             let Some(number) = self.handshakes.pop_readable(&self.connections, self.listeners.limiter()) else { break };
             let connection = self.connections.get_mut(number).expect("closing a connection forgets its handshake");
-            // Signing for clients that have given up would make the next ones give up too.
+            // The client gave up while its hello was queued. Signing a reply would delay the next clients until they give up too.
             if connection.input.has_ended && self.handshakes.starts_late(number) {
                 self.finish(number, CloseReason::PeerClosed);
                 continue;

@@ -1,4 +1,8 @@
-//! Closing connections: graceful close, abort, drain, errors and timeouts.
+//! The methods of `Net`, one thread's connection layer, that end a connection: graceful close, abort, drain, errors and timeouts.
+//!
+//! A graceful close uses these phases. `Draining` reads no more frames (requests), and waits until the caller has completed
+//! those that it has. `Closing` waits until the buffered output is sent. `Lingering` has shut down our side, and discards input
+//! until the peer closes too or a timeout passes. Every close ends in `finish`, which frees the socket.
 
 use super::connections::Connection;
 use super::event::{CloseReason, ConnectionNumber, NetEvent};

@@ -31,7 +31,9 @@ const COUNTED_WITHOUT_LOGIN_MAX: usize = 256;
 /// The weight of a trusted proxy, and the highest of any address.
 pub(super) const WEIGHT_MAX: usize = 256;
 
-/// Decides how much of `count_max` a new client must leave free for the kinds after it.
+/// Decides how much of `count_max` a new client must leave free: 5 % for a visitor (the holder of a limited token, typically a
+/// web page), 2.5 % for another WebSocket client, and nothing for a Kafka client. A node that fills up therefore rejects visitors
+/// first.
 #[derive(Clone, Copy, Debug)]
 pub enum ClientKind {
     Visitor,
@@ -166,8 +168,8 @@ impl ConnectionLimiter {
         lock(&self.counts).count_max
     }
 
-    /// The most pending logins of one thread. Each can hold tens of KiB, so they also follow `count_max`, which follows the
-    /// memory.
+    /// The most connections of one thread that have not logged in yet. Each can hold tens of KiB, so the limit also scales with
+    /// `count_max`, which is derived from the node's memory.
     pub(super) fn pending_max(&self, framing: Framing) -> usize {
         let counts = lock(&self.counts);
         let divisor = self.threads_count * if framing == Framing::Kafka { 8 } else { 2 };
@@ -181,7 +183,8 @@ impl ConnectionLimiter {
         (self.sockets_max.saturating_sub(lock(&self.counts).count) / 8 / self.threads_count).clamp(16, 1024)
     }
 
-    /// How many unknown addresses each address counts as when they compete. Its clients show that many people share it.
+    /// The weight of each address when connections that have not logged in compete (`fair_order.rs`). It is 1 plus the address's
+    /// logged-in clients, up to `WEIGHT_MAX`, because many clients show that many people share the address.
     pub(super) fn weights(&self, addresses: impl Iterator<Item = IpAddr>) -> Vec<usize> {
         let counts = lock(&self.counts);
         let clients = |address| counts.per_address.get(&network_of(address)).map_or(0, |own| own.clients);
@@ -199,7 +202,7 @@ impl ConnectionLimiter {
         }
     }
 
-    /// Acquires all or none.
+    /// Counts `count` more sockets. If they do not all fit, it counts none.
     pub fn acquire_sockets(&self, count: usize) -> Result<(), RejectReason> {
         let mut counts = lock(&self.counts);
         if counts.sockets_count + count > self.sockets_max {

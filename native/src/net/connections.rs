@@ -62,7 +62,7 @@ pub enum Phase {
     },
 }
 
-/// The pool that a connection counts in (`connection_limiter.rs`).
+/// The limit that a connection counts against (`connection_limiter.rs`): that of pending logins, or that of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counted {
     Pending {
@@ -120,7 +120,7 @@ pub struct Frames {
     pub is_handshake_done: bool,
     /// The maximum frame size until the connection has logged in. `None` after that, and if it need not log in.
     pub login_frame_size_max: Option<u32>,
-    /// The same after the login of a visitor.
+    /// The maximum frame size of a visitor (the holder of a limited token) after its login. `None` for other clients.
     pub visitor_frame_size_max: Option<u32>,
     /// The input is relayed instead of being split into frames (`Net::pass_through`).
     pub is_passthrough: bool,

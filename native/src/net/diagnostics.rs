@@ -1,3 +1,6 @@
+//! Keeps the details of rejected connections, failed TLS handshakes and malformed input for the node's log messages. The events
+//! that the connection layer sends to JavaScript carry only numbers, so JavaScript fetches the text from here when it logs one.
+
 use super::event::ConnectionNumber;
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -7,7 +10,7 @@ const SAMPLES_MAX: usize = 64;
 /// The most bytes in one sample.
 const SAMPLE_SIZE_MAX: usize = 32;
 
-/// Details about misbehaving clients, kept for JavaScript's log messages because events carry only numbers.
+/// The details that JavaScript has not taken yet. Both lists are bounded, because any peer can add to them.
 #[derive(Default)]
 pub struct Diagnostics {
     /// The address of the last connection that was rejected because of a limit.

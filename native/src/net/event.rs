@@ -1,4 +1,8 @@
-//! The events that a `Net` reports to its caller.
+//! The events that a `Net`, one thread's connection layer, reports to its caller. The native fast path handles some of them, and
+//! JavaScript gets the rest. The methods that the comments name belong to `Net`.
+//!
+//! A *frame* is one Kafka request or one WebSocket frame. Frames are received into a fixed pool of memory that JavaScript can
+//! read. A frame that is too large for the pool needs an *oversize* buffer, which JavaScript allocates on request.
 
 use super::frame::FrameError;
 use super::pool::RecvBufferId;
@@ -34,7 +38,7 @@ pub enum NetEvent {
     OversizeReturned { oversize_id: u64 },
     /// No output is buffered any more. Resume with what the last flush left unsent.
     Writable { connection: ConnectionNumber },
-    /// The socket accepted some of the output that `post` had buffered. `unsent` bytes remain.
+    /// The socket accepted some of the output that `send_buffered` had buffered. `unsent` bytes remain.
     Drained { connection: ConnectionNumber, unsent: usize },
     /// A buffered send has `left` bytes remaining in a file that can no longer be sent from. Nothing is sent until
     /// `resume_interrupted_sendfile` supplies those bytes.

@@ -1,7 +1,12 @@
-//! Orders connections that compete before their login: the first of every address, then the second of every address, and so on.
+//! Orders the connections that have not logged in, so that one address with many connections cannot crowd out the others. The
+//! order decides which TLS handshake runs next (`handshakes.rs`), and which connections are closed when there are too many
+//! (`login.rs`).
 //!
-//! One home has 256 IPv6 /64s, and one site has 256 homes. So the /48s take turns, within each of them the /56s, and within
-//! those the /64s. An address with a weight of N (`ConnectionLimiter::weights`) gets N places in each round.
+//! It is round-robin by address. If A has three connections and B has one, the order is A1, B1, A2, A3, and the first *round* is
+//! A1, B1. An address with a weight of N (`ConnectionLimiter::weights`) gets N places in each round.
+//!
+//! IPv6 needs more, because a home typically has a /56, which is 256 /64s, and a site has a /48. So the /48s take turns, within
+//! each of them the /56s, and within those the /64s.
 
 use super::connection_limiter::{ConnectionLimiter, WEIGHT_MAX, prefix_of};
 use super::connections::Connection;

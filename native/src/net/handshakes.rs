@@ -20,7 +20,8 @@ use std::time::Duration;
 pub(super) const STEPS_PER_TICK: usize = 4;
 /// The most time that one tick spends on further steps.
 const TICK_MS_MAX: u64 = 50;
-/// A client's last flight may arrive in this many parts before it has to wait for turns again.
+/// How many steps of one client may go ahead of all hellos, in case its final handshake messages arrive in pieces. After that, it
+/// queues with the hellos again.
 const LAST_STEPS_MAX: usize = 8;
 
 /// How a listener secures its connections.
@@ -42,7 +43,9 @@ pub(super) struct Handshakes {
     /// The connections that have not been reported as accepted.
     pending: HashMap<ConnectionNumber, Pending>,
     by_age: BTreeSet<(u64, ConnectionNumber)>,
-    /// Those that have new input are in one of these three lists, which may also name closed connections.
+    /// A connection with new input is in one of these three lists, which may also name closed connections. `last_steps` has those
+    /// whose hello was answered, and runs first. `this_round` is in fair order by address (`fair_order.rs`), and is refilled from
+    /// `later` when it is empty.
     last_steps: VecDeque<ConnectionNumber>,
     this_round: VecDeque<ConnectionNumber>,
     later: Vec<ConnectionNumber>,
@@ -70,7 +73,7 @@ impl Handshakes {
         loop {
             if self.this_round.is_empty() && !self.later.is_empty() {
                 let (mut order, length) = fair_order(self.later.iter().filter_map(|number| connections.get(*number)), limiter);
-                // A round is long enough to pay for the sorting.
+                // Take at least a 32nd of the connections, so that the list is not sorted again after every few steps.
                 self.later = order.split_off(length.max(order.len() / 32));
                 self.this_round = order.into();
             }
@@ -93,7 +96,8 @@ impl Handshakes {
         self.behind_at_ms.is_some() && self.pending.get(&number).is_some_and(|pending| pending.last_steps_count.is_none())
     }
 
-    /// A third of the time since the previous tick. With only `STEPS_PER_TICK`, a thread with long ticks would admit few clients.
+    /// The time that this tick may spend on steps beyond `STEPS_PER_TICK`: a third of the time since the previous tick, if that
+    /// left steps undone. Without it, a thread with long ticks would admit few clients.
     pub fn time_budget(&self, now_ms: u64) -> Duration {
         Duration::from_millis(self.behind_at_ms.map_or(0, |at_ms| TICK_MS_MAX.min((now_ms - at_ms) / 3)))
     }

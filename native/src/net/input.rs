@@ -1,4 +1,13 @@
 //! The receive path: reads bytes from sockets and delivers complete frames, each contiguous in one buffer.
+//!
+//! A *frame* is one Kafka request or WebSocket frame. The tick of `Net` takes the readable connections from a round-robin queue.
+//! For each, `advance` reports the complete frames as events and prepares the next receive, and `received` takes the result of
+//! the system call. A frame is not copied for delivery, so its buffer stays in use until the frame is released.
+//!
+//! Buffers come from a fixed pool (`pool.rs`), and an idle connection holds none. Say a connection has a buffer of 16 KiB, and
+//! its first bytes announce a frame of 100 KiB. Those bytes move to a buffer that fits the whole frame. If the pool has no room,
+//! the connection joins `wait_queue.rs` and is not read meanwhile, so TCP slows its sender down. A frame that exceeds the pool's
+//! largest buffer needs an *oversize* buffer, which JavaScript provides.
 
 use super::connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
 use super::event::{ConnectionNumber, NetEvent};

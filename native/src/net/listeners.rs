@@ -1,4 +1,9 @@
-//! Listening sockets: accepts connections and rejects those over the limits.
+//! The listening sockets of one thread's connection layer, and the counting of their connections against the node's limits
+//! (`connection_limiter.rs`). `accepting.rs` and `closing.rs` call it.
+//!
+//! An accepted connection takes a *slot*, which counts one socket and one connection of its address. Until it has logged in, it
+//! is also in a *pool* of pending logins (`login.rs`), from which newer connections can evict it. After that it counts as a
+//! client. The admin listener has its own limiter and pool, so that it stays reachable when the others are full.
 
 use super::connection_limiter::{ClientKind, ConnectionLimiter};
 use super::connections::{Connection, Connections, Counted};

@@ -2,7 +2,7 @@
 //! handling (TypeScript): it accepts connections, splits input into frames, and sends responses with back-pressure.
 //!
 //! ```text
-//!   readable ─► input.rs: receive into a buffer, find frames ─► events ─► JavaScript ─┬─► release, answered
+//!   readable ─► input.rs: receive into a buffer, find frames ─► events ─► JavaScript ─┬─► release, complete_frame
 //!                  ▲ pool.rs, wait_queue.rs: receive memory                           │
 //!   writable ─► send_buffered.rs ◄ unsent buffer, send queue ◄── output.rs: flush ◄───┘ chunks: small bytes,
 //!                                                                                       ring memory, file regions

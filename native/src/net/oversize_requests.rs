@@ -1,3 +1,7 @@
+//! Tracks the connections that wait for an *oversize* buffer. A frame that is too large for the pool of receive memory
+//! (`pool.rs`) needs a buffer of its own, which only JavaScript can provide. `input.rs` registers the request here and reports
+//! its id in an event, and JavaScript later grants or rejects it by that id.
+
 use super::event::ConnectionNumber;
 use std::collections::HashMap;
 

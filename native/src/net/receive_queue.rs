@@ -1,3 +1,5 @@
+//! The order in which one thread reads from its readable connections. `input.rs` enforces the byte quota of each round.
+
 use super::connections::Connection;
 use super::event::ConnectionNumber;
 use std::collections::VecDeque;

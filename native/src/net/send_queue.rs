@@ -1,5 +1,9 @@
-//! The part of a connection's buffered output (send_buffered.rs) that starts at a file region: the region, which stays valid
-//! beyond one call, and copies of the chunks after it.
+//! Keeps a connection's unsent output in order when it includes a *file region*: a range of a segment file that is sent with
+//! sendfile, and is therefore not copied when the socket is full.
+//!
+//! Say a response is a header, a region and a trailer, and the socket fills up within the header. The rest of the header goes to
+//! the connection's `UnsentBuffer`. This queue takes everything from the region on: a reference to the region, and a copy of the
+//! trailer. `send_buffered.rs` fills both, and sends them in that order.
 
 use super::event::ConnectionNumber;
 use super::output::{SendChunk, Source};

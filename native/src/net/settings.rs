@@ -1,3 +1,6 @@
+//! The settings and counters of a `Net`, the connection layer of one thread. A *frame* is one Kafka request or WebSocket frame,
+//! and a *tick* is one bounded round of the thread's socket work.
+
 use super::frame::{FRAME_SIZE_LIMIT, Framing};
 
 /// Limits and timeouts of a `Net`. Sizes are in bytes.

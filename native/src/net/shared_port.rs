@@ -15,7 +15,8 @@ use std::sync::{Arc, Mutex};
 const PASSED_MAX: usize = 16;
 
 pub(super) struct ListeningThread {
-    /// Closed connections count too. HTTP leaves the native server, so a count of open ones would send all of it to one thread.
+    /// The connections that the thread has ever opened on this port. HTTP connections are handed on to JavaScript's server, so a
+    /// count of the open ones would stay low and send all HTTP to one thread.
     served_count: usize,
     passed: VecDeque<(OwnedFd, SocketAddr)>,
     /// Set when connections were closed while they waited for this thread. The thread gets no new ones until it accepts again.
@@ -35,7 +36,7 @@ impl ListeningThread {
     }
 }
 
-/// A thread that has stopped listening leaves `None`.
+/// The threads that listen on one port. A thread that has stopped listening leaves `None`.
 pub(super) type ListeningThreads = Arc<Mutex<Vec<Option<ListeningThread>>>>;
 
 pub(super) fn close_passed(threads: &ListeningThreads) {
@@ -45,7 +46,7 @@ pub(super) fn close_passed(threads: &ListeningThreads) {
     }
 }
 
-/// One thread's part in a port.
+/// One thread's handle on a port that several threads listen on.
 pub(super) struct SharedPort {
     threads: ListeningThreads,
     own: usize,

@@ -1,5 +1,7 @@
-//! Tracks each connection's work in JavaScript, so that the fast path (`fast_path/messages.rs`) knows whether it may handle
-//! the connection's next frame.
+//! Tracks each connection's work in JavaScript (the *slow path*), so that the native *fast path* (`fast_path/messages.rs`) knows
+//! whether it may handle the connection's next frame. Both can append a client's batches, and the fast path must not overtake a
+//! produce request that JavaScript still has. JavaScript reports its state, and this file adds the frames that are on their way
+//! to it.
 
 /// The work that JavaScript has in progress for a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,3 +1,6 @@
+//! Holds copies of the output that a full socket has not accepted, until the socket is writable again (`send_buffered.rs`). Each
+//! connection has an `UnsentBuffer`, and the connections of a thread share the `SpareBuffers` that it allocates from.
+
 use crate::io::{AlignedBuffer, BLOCK_SIZE, SharedSlice};
 use std::collections::VecDeque;
 

@@ -1,9 +1,12 @@
+//! The errors of a ring, the buffer in shared memory that passes batches between threads (`layout.rs`). A producer *claims* a
+//! slot before it fills it. A reader on another thread takes a *lease*, which keeps published bytes from being overwritten.
+
 use std::fmt;
 
 /// The reason why a memory region cannot be used as a ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RingError {
-    /// The capacity is not a power of two within the bounds in layout.rs.
+    /// The capacity, or the part of it outside the cache, is not a multiple of 64 KiB within the bounds in layout.rs.
     BadCapacity,
     /// The region is smaller than the header plus the capacity.
     TooSmall,

@@ -1,3 +1,10 @@
+//! Lets another thread read batches straight from a ring's memory, without a copy and without a lock.
+//!
+//! The ring's consumer (its *owner*) frees memory by raising the *floor*, and producers then overwrite that memory. So a reader
+//! first takes a *lease*: it stores a position in its own word of the ring's header, and then checks the floor. Say it leases
+//! position 4,096. If the floor is at 8,192 already, the lease is denied, and the reader uses the segment file. Otherwise nothing
+//! from 4,096 on is freed until the lease is moved or released. `header.rs` has the memory ordering.
+
 use super::layout::LEASE_NONE;
 use super::memory::RingMemory;
 use super::sync::full_fence;

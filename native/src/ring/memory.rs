@@ -1,3 +1,7 @@
+//! Raw access to the shared memory of a ring, the buffer that passes batches between threads. It checks that a region holds a
+//! ring, and turns *positions*, which count bytes since the ring was created, into addresses. The ring's writer, reader and
+//! leases each hold a `RingMemory`. `layout.rs` says which thread may touch which bytes.
+
 use super::RingError;
 use super::header::{Header, Identity};
 use super::layout::{CAPACITY_MAX, FORMAT, HEADER_SIZE, MAGIC, SLOT_HEADER_SIZE, SlotHeader, THREADS_MAX, is_valid_capacity};

@@ -1,3 +1,15 @@
+//! The consumer's side of a ring, the buffer in shared memory through which other threads send batches to a shard.
+//!
+//! Reading a slot does not free it, because the batch is written to disk and sent to readers from where it is. So there are four
+//! positions, with `head <= floor <= read <= tail`:
+//!
+//! - `tail`: producers have published the slots below it.
+//! - `read`: `next` has returned the slots below it.
+//! - `floor`: the consumer no longer needs the slots below it, and says so with `advance_floor`.
+//! - `head`: producers may overwrite the memory below it. It trails the floor while another thread reads there under a *lease*.
+//!
+//! A *doorbell* is the eventfd that wakes a sleeping thread.
+
 use super::RingError;
 use super::header::Header;
 use super::layout::{SLOT_HEADER_SIZE, STATE_HOLE, STATE_PAD, STATE_PUBLISHED, SlotHeader, slot_size};
