@@ -1,4 +1,16 @@
-//! One step of one cursor: it sends a push, or finds out what it has to wait for.
+//! One step of one cursor: it sends a push, or finds out what it has to wait for. `cursors.rs` schedules the steps.
+//!
+//! A *cursor* is one WebSocket subscription's position in one partition, and a *push* is a message with record batches. The
+//! cursor takes them from a *feed*, which is this thread's view of the partition, and sends them to an *outlet*, which is the
+//! connection. A push needs *credit* (bytes that the client has granted to the subscription), space in the socket, and, under a
+//! quota, an *allowance* (bytes that TypeScript has charged in advance).
+//!
+//! Without a filter, a cursor sends stored batches from memory. With a filter (a *selection*), it joins an *audience*: the
+//! cursors that have caught up and share that filter. The partition's *matcher* finds their records once for all of them.
+//!
+//! In both cases, a cursor that cannot keep up keeps only its offset. Say it is at 100 and runs out of credit while the log grows
+//! to 900. It leaves its audience and drops its queued pushes. When credit arrives and offset 100 is no longer in memory, it
+//! stops and asks TypeScript to read the log (`Event::CursorRead`). TypeScript then starts it again at the new position.
 
 use super::feed::{Feed, RecentPayloads};
 use super::flow::{Outlet, QueuePlace, Subscription, Traffic};
@@ -18,9 +30,9 @@ use std::sync::{Arc, Mutex};
 
 /// The most bytes that a frame adds to its batches.
 pub const FRAME_OVERHEAD: usize = 112;
-/// The cost of one push, without its system call.
+/// The cost of one push without its system call, in the units of work that `walk.rs` defines.
 pub const PUSH_COST: usize = 8;
-/// The most selections that wait for one outlet's allowance or turn.
+/// A cursor accepts no more matches once its queued pushes and the cursors that wait for its outlet add up to this many.
 const QUEUED_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,10 +84,12 @@ pub struct Cursor {
     start_end: Offset,
     pace: Pace,
     served_at: u64,
-    /// A cursor that is behind uses the window only from this offset, because the log may have deleted older batches.
+    /// A cursor that is behind uses the window (the thread's cache of recent batches) only from this offset, because the log may
+    /// have deleted older batches.
     window_from: Offset,
     queued: VecDeque<Encoded>,
-    /// Set from the start of a catch-up until the cursor's next step.
+    /// Makes the matcher keep its newest batches while TypeScript reads the log for this cursor, so that the cursor can close the
+    /// remaining gap from memory. The cursor's next step takes it.
     pub recent: Option<Arc<Mutex<Recent>>>,
 }
 
@@ -150,9 +164,11 @@ pub enum Next {
     Later,
 }
 
+/// Why a push cannot be sent now.
 pub enum Refusal {
     Wait(Next),
-    /// TypeScript's read waits for send memory, and closes stalled connections if it has to.
+    /// The cursor must ask TypeScript to read the log. That also covers a push that exceeds the free send memory, because
+    /// TypeScript's read waits for that memory, and closes stalled connections if it has to.
     NeedsRead,
 }
 

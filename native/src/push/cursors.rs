@@ -1,4 +1,19 @@
-//! Owns one thread's cursors, feeds, subscriptions and outlets, and schedules the cursors round-robin.
+//! The scheduler of one thread's pushes to WebSocket subscribers. `Cursors` owns the objects below. TypeScript opens and closes
+//! them by id, and the fast path (`fast_path/feeds.rs`) calls `run`.
+//!
+//! - A *cursor* is one subscription's position in one partition.
+//! - A *feed* is a partition as this thread sees it, shared by its cursors.
+//! - A *subscription* has the client's filter (its *selection*), and the bytes that the client has granted (its *credit*).
+//! - An *outlet* is a connection.
+//! - A *table* is a subscription to the latest record of each key. It is served from a *view* of the topic in memory (`table/`).
+//!
+//! `run` takes tasks from one queue until its budget of work is spent. Say a batch is appended to a partition. `Task::Advance`
+//! updates the feed, and queues a `Task::Step` for each cursor that waited for it. Each step sends a push, and goes to the back
+//! of the queue if there is more. With filters, `Advance` runs the partition's *matcher* instead. `Task::Distribute` then encodes
+//! the matches once for each *audience*: the cursors that have caught up and share a filter.
+//!
+//! A filter may match nothing for a long time, so such cursors also send a periodic *progress report* with their offset. Work
+//! that needs I/O or a decision goes to TypeScript as an `Event`.
 
 use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Pass, Sender, State};
 use super::feed::{Driving, Feed, RecentPayloads};
@@ -25,7 +40,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// A pass costs at most this many steps of filtering.
+/// One call of `run` (a pass) spends at most this many times `Settings::step_cost` on its queue of tasks.
 const STEPS_PER_RUN: usize = 8;
 /// A matcher copies this many bytes out of ring memory at a time.
 const MATCHED_SIZE_MAX: usize = 64 << 10;
@@ -151,8 +166,8 @@ impl Cursors {
         }
     }
 
-    /// Finds the subscription of a credit message. A flood of those finds none, and so goes to TypeScript, which charges the
-    /// client.
+    /// Finds the subscription that a client's credit message is for. Returns `None` if the client sends many more of these
+    /// messages than it gets pushes. The message then goes to TypeScript, which charges the client for it.
     #[must_use]
     pub fn find_subscription(&self, socket: ConnectionNumber, number: u32) -> Option<SubscriptionId> {
         self.by_number
@@ -212,7 +227,7 @@ impl Cursors {
         self.wake_feed(id);
     }
 
-    /// If the read has failed, the live cursors read for themselves.
+    /// Ends the read that `Event::FeedRead` asked for. If it has failed, the live cursors read the log for themselves.
     pub fn end_feed_read(&mut self, id: FeedId, has_failed: bool) {
         let feed = self.feed(id);
         feed.read_from = None;
@@ -241,7 +256,7 @@ impl Cursors {
 
     // Cursors.
 
-    /// The cursor is stopped at first.
+    /// Adds a cursor. It sends nothing until `start_cursor` is called.
     pub fn open_cursor(&mut self, id: CursorId, subscription: SubscriptionId, feed: FeedId, start_end: Offset) {
         self.cursors.insert(id, Cursor::new(subscription, feed, start_end));
     }
@@ -357,14 +372,14 @@ impl Cursors {
         self.scan(Purpose::CatchUp(matcher, CatchUp::new(selection, range, size_max, sampling)))
     }
 
-    /// For one range of `Event::TableRead`.
+    /// Starts the scan for one range of `Event::TableRead`.
     #[must_use]
     pub fn scan_for_table(&self, id: CursorId, range: Range<Offset>, size_max: usize) -> Scan {
         let (selection, is_current_only) = (Arc::clone(self.tables.source_of(id)), self.tables.reads_current_only(id));
         self.scan(Purpose::Latest(Latest::new(selection, range, size_max, is_current_only)))
     }
 
-    /// For a lookup.
+    /// Starts the scan for a lookup of a key's latest record.
     pub fn scan_for_latest(&mut self, selection: SelectionSpec, range: Range<Offset>, size_max: usize) -> Scan {
         let latest = Latest::new(self.selection(selection), range, size_max, false);
         self.scan(Purpose::Latest(latest))
@@ -408,7 +423,8 @@ impl Cursors {
                 }
             }
         }
-        // Each has a budget of its own, so that neither a busy feed nor a large audience starves what comes after it.
+        // The work on tables and their loads each get a budget of their own, so that neither a busy feed nor a large audience
+        // starves what comes after it.
         self.run_tables(&mut pass, budget, Tables::next_work);
         self.run_tables(&mut pass, budget / 2, Tables::next_load);
         self.take_news();

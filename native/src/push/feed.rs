@@ -1,4 +1,15 @@
-//! A partition as the cursors of one thread see it.
+//! A *feed* is a partition as one thread's WebSocket subscribers see it. It holds the offsets up to which they may read, and the
+//! *cursors* (one for each subscription) that wait for more. A thousand subscribers therefore need only one watch on the log.
+//!
+//! A feed's batches go to one of three places:
+//!
+//! - Cursors without a filter send them as they are.
+//! - For cursors with filters, the partition's *matcher* decodes each record once for all threads (`matcher.rs`). `Membership` is
+//!   this feed's link to it, and groups the cursors that have caught up into *audiences*, one for each filter (*selection*).
+//! - A `Follower` applies them to a *view*, the latest record of each key in memory (`table/`).
+//!
+//! Only one thread passes the log to a matcher, and is called its *driver*. It does so in steps of bounded cost, as the feed of a
+//! view does. `RecentPayloads`, the *window*, caches the batches that came from another node or from a read of the log.
 
 use super::filter::Selection;
 use super::flow::WaitList;
@@ -84,7 +95,8 @@ pub enum Driving {
 }
 
 impl Driving {
-    /// `range` had the offsets to follow before this step of the walk. If that has only paused, it is kept in `begun`.
+    /// Decides how to continue after one step of a walk over batches. `range` is the offsets that were left before the step. A
+    /// walk that has only paused is kept in `begun`.
     pub fn after(step: Step, walked: Begun, range: Range<Offset>, begun: &mut Option<Begun>) -> Self {
         match step {
             Step::Paused => *begun = Some(walked),
@@ -107,7 +119,8 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// The caller holds the lock, and has checked that the cursor has everything below the matcher's offset.
+    /// Adds a cursor to the audience of its selection. The caller holds the matcher's lock, and has checked that the cursor has
+    /// everything below the matcher's offset.
     pub fn join(&mut self, matcher: &mut Matcher, cursor: CursorId, selection: &Arc<Selection>, client: u64) {
         let audience = self.audiences.entry(selection.id).or_insert_with(|| {
             matcher.add_audience(self.member, selection, client);
@@ -116,7 +129,8 @@ impl Membership {
         audience.insert(cursor);
     }
 
-    /// Returns the audience's position, and the cursor's share of its unpaid cost.
+    /// Removes a cursor from its audience. Returns the audience's position, and the cursor's share of the cost of matching that
+    /// has not been charged to a quota yet.
     pub fn leave(&mut self, cursor: CursorId, selection: u64) -> (Progress, usize) {
         let cursors = self.audiences.get_mut(&selection).expect("the cursor has joined");
         let count = cursors.len();

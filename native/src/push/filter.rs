@@ -1,4 +1,11 @@
 //! Selects records by key and by header. packages/protocol/src/record-filter.ts checks and normalizes the filters.
+//!
+//! A subscription's filter lists keys and key prefixes, of which a record must match one, and headers, of which it must have all.
+//! A header is compared as a *term*, one string with its name and value. The header `region` = `eu/west` gives the terms
+//! `6:regioneu/west` and, for filters on the part before the first slash, `6/regioneu`.
+//!
+//! `Filter::matches` tests one filter, for a scan of the log on behalf of one client. `FilterIndex` finds all filters that a new
+//! record matches, for the matcher that serves a partition's live subscribers (`matcher.rs`).
 
 use super::walk::Record;
 use crate::protocol::records::key_set::{KEY_SIZE_MAX, KeySet};
@@ -8,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// A filter is compared with only this many headers of a record, which can have millions.
 const RECORD_HEADERS_MAX: usize = 1024;
-/// Applies to the name and to the value.
+/// A header whose name or value is longer than this matches no filter.
 const HEADER_SIZE_MAX: usize = 1024;
 
 /// A header's name and value in one string, as `headerTerm` in record-filter.ts makes it.

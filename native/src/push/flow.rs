@@ -1,4 +1,15 @@
-//! Flow control: a subscription's credit, and an outlet's socket and quota.
+//! Flow control for pushes to WebSocket subscribers. A *cursor*, which is one subscription's position in one partition, may push
+//! only while all of these hold:
+//!
+//! - Its subscription has *credit*: bytes that the client has granted. All cursors of the subscription share them.
+//! - The socket of its *outlet*, the connection, accepts more bytes.
+//! - If the client has a quota, the outlet has an *allowance*: bytes that TypeScript has charged to the quota in advance.
+//!
+//! A cursor whose batches are not in memory asks TypeScript to read the log, and reserves credit for that read. Say a
+//! subscription has 100 KiB of credit, and a read reserves 64 KiB. Its other cursors can spend 36 KiB meanwhile. If the read
+//! sends 40 KiB, the other 24 KiB return. A subscription has one read at a time.
+//!
+//! This file keeps the counts and the waiting cursors. `cursor.rs` applies them to each push.
 
 use super::filter::Selection;
 use super::{CursorId, Host, OutletId, Quota};
@@ -6,8 +17,10 @@ use crate::net::ConnectionNumber;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+/// How many more credit messages than pushes and reads a subscription may have before they count as a flood.
 const SPARE_GRANTS: u64 = 8;
-/// A live push cannot overtake a message that has started. So after each one, this many reads of the log are small.
+/// A push of new records cannot overtake a large message of old ones that is partly sent. So after each live push, this many
+/// reads of the log for the same connection are limited to `SMALL_READ_SIZE`.
 const SMALL_READS_COUNT: u8 = 64;
 const SMALL_READ_SIZE: usize = 256 << 10;
 
@@ -58,6 +71,7 @@ pub struct Credit {
     balance_max: i64,
     /// The cursor that TypeScript reads for, and the bytes that are reserved for it.
     read: Option<(CursorId, usize)>,
+    /// The cursors that wait for credit.
     starved: BTreeSet<QueuePlace>,
     /// The cursors that wait for the read to end.
     unread: BTreeSet<QueuePlace>,
@@ -75,7 +89,7 @@ impl Credit {
         self.balance.max(0) as usize
     }
 
-    /// A client has no reason to grant credit much more often than it gets pushes.
+    /// Whether another credit message is plausible. A client has no reason to grant credit much more often than it gets pushes.
     pub fn expects_grant(&self) -> bool {
         self.grants_count < self.served_count + SPARE_GRANTS
     }
@@ -127,7 +141,8 @@ impl Credit {
         self.unread.remove(&place);
     }
 
-    /// The cursors to serve next. Each calls this again after its step, so a little credit does not wake thousands.
+    /// Takes the next cursor that waits for credit, and the next that waits to read. This is called again after each cursor's
+    /// step, so a little credit does not wake thousands at once.
     pub fn take_next(&mut self) -> [Option<QueuePlace>; 2] {
         if self.balance <= 0 {
             return [None; 2];

@@ -1,4 +1,10 @@
-//! What the data threads of one node share for filtered subscriptions and tables.
+//! The state that the data threads of one node share, so that a record is decoded once and not once for each thread. `Hub` finds
+//! the shared objects by name. A *matcher* tests a partition's new records against the filters of all subscribers (`matcher.rs`).
+//! A *view* holds the latest record of each key of a topic (`table/`).
+//!
+//! Each thread that uses a matcher or a view is one of its `Members`. The first member follows the log for all of them. When it
+//! finds something for another member, it puts that matcher or view into the other thread's `Inbox`, and wakes the thread through
+//! an eventfd (its *doorbell*) unless it is awake already.
 //!
 //! Locks are taken in this order: a matcher, then its topic's filter index; and the list of views, then a view. No thread holds
 //! two matchers or two views, and none holds a lock for longer than one step of bounded cost.
@@ -97,7 +103,8 @@ impl Inbox {
         }
     }
 
-    /// The caller must call again if it `is_busy` or gets any source.
+    /// Takes the sources that have news. If there are any, or `is_busy` is set, the thread is not woken for further news, so it
+    /// must call this again.
     pub fn take(&self, is_busy: bool) -> Vec<Source> {
         let mut state = lock(&self.state);
         state.1 = is_busy || !state.0.is_empty();
@@ -105,6 +112,7 @@ impl Inbox {
     }
 }
 
+/// Whether a member has news, and whether its thread has been told.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum News {
     None,
@@ -118,7 +126,7 @@ pub(super) struct Member {
     pub inbox: Arc<Inbox>,
     source: Source,
     news: News,
-    /// Its selections that have got a first pending record.
+    /// The ids of this thread's selections (filters) that have new matches to send.
     due: Vec<u64>,
     pub awaits_progress: bool,
 }
@@ -134,7 +142,7 @@ impl Member {
     }
 }
 
-/// The first member follows the log for all of them.
+/// The threads that use one matcher or view. The first member follows the log for all of them.
 #[derive(Default)]
 pub(super) struct Members(Vec<Member>);
 

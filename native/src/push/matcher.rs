@@ -1,4 +1,6 @@
-//! Decodes a partition's new records once for the whole node, and collects those that live cursors have selected.
+//! Decodes a partition's new records once for the whole node, and collects those that match the filters of WebSocket subscribers.
+//! A *cursor* is one subscription's position in the partition, and is *live* once it has caught up. Its *selection* is its
+//! filter. A cursor that is behind does not use the matcher, and scans the log by itself (`scan.rs`).
 //!
 //! Each thread with filtered cursors of the partition is a member. The first member, the driver, follows the log. That is the
 //! partition's own thread if it is a member. Another member is woken only when one of its audiences gets a first pending record.
@@ -90,7 +92,7 @@ struct Audience {
     selection: Arc<Selection>,
     member: u64,
     inbox: Arc<Inbox>,
-    /// The client of its first cursor.
+    /// The client of the audience's first cursor, for the limit `OVERLAPS_MAX`.
     client: u64,
     pending: Pending,
     /// False once the audience has missed a match. It is then no longer in the filter index.
@@ -114,7 +116,8 @@ impl Audience {
     fn add(&mut self, record: &Selected, shares_count: usize) -> bool {
         let Self { pending, inbox, .. } = self;
         pending.cost += 2 + record.size() / BYTES_PER_COST;
-        // Other threads may free their shares long before this one does.
+        // The audiences share the record's bytes, but each counts at least an eighth of them, because other threads may free
+        // their shares long before this one does.
         let size = size_of::<Selected>() + record.size() / shares_count.min(8);
         pending.size += size;
         pending.records.push(record.clone());

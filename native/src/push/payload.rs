@@ -1,4 +1,8 @@
-//! The record batches in a Push message: batches as stored in the log, or one built from the records that match a filter.
+//! The record batches in a Push message, which carries records to a WebSocket subscriber. Without a filter, they are the batches
+//! as stored in the log. With one, `SelectedRecords` builds new batches from the records that match.
+//!
+//! Say the offsets 100 to 199 were filtered, and 120 and 150 match. The batch has those two records with their own offsets, and
+//! its header says that it ends at 199, so that the client resumes at 200. If nothing matches, an empty batch says the same.
 
 use super::walk::Record;
 use crate::io::SharedSlice;

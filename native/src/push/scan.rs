@@ -1,6 +1,15 @@
 //! Filters batches that are no longer in memory. A scan says what to read, and TypeScript reads it from the key index, or from
 //! wherever the log is: a drive, another node or tiered storage. TypeScript also decides when each step runs, and charges its
 //! time to the client.
+//!
+//! A `Scan` is a state machine. The caller repeats `step`, and answers `ScanStep::Read` with `on_read`, until it gets
+//! `ScanStep::Done`. Its `Purpose` says where the records go:
+//!
+//! - `Match`: to the partition's *matcher*, which filters new records for all subscribers that have caught up.
+//! - `CatchUp`: to one subscriber that is behind the matcher. Its *selection* is its filter, and its *cursor* is its position.
+//! - `Latest`: to a lookup or a table, which want only the latest record of each key.
+//! - `History`: to a request for the last records of a range.
+//! - `Follow`: to a *view*, the node's copy in memory of the latest record of each key.
 
 use super::filter::{Candidate, Selection};
 use super::history::History;
@@ -20,7 +29,8 @@ use std::sync::atomic::Ordering::Relaxed;
 /// One catch-up scans about this many bytes and makes at most this many reads, and then lets other subscribers read.
 const CATCH_UP_SIZE_MAX: usize = 4 << 20;
 const CATCH_UP_READS_MAX: usize = 16;
-/// A scan for latest records may go this many times as far once it has replaced one, because each scan sends its keys again.
+/// A scan for latest records may go this many times as far once it has seen a key twice. Each scan sends its keys again, so for
+/// keys that change often, fewer and longer scans send less.
 const REPLACING_FACTOR: usize = 16;
 /// A page of current rows has few enough keys for one query of the key index.
 const CURRENT_KEYS_MAX: usize = 512;
@@ -217,10 +227,11 @@ impl Latest {
 pub(super) struct CatchUp {
     selection: Arc<Selection>,
     start: Offset,
-    /// It ends at the matcher's offset when the catch-up began.
+    /// The progress of the scan, whose range ends where the matcher was when the catch-up began.
     reach: Reach,
     records: SelectedRecords,
-    /// The set has the keys and intervals of the records. It ends with the catch-up, so the client has to drop a few more.
+    /// The sampling rule, and each pair of key and interval for which a record was selected. The set is forgotten after the
+    /// catch-up, so the next one may repeat a pair, and the client has to drop that record.
     sampling: Option<(Sampling, FxHashSet<(KeyHash, i64)>)>,
 }
 
@@ -244,7 +255,8 @@ impl CatchUp {
         })
     }
 
-    /// Selects everything up to the goal from memory, or returns `None`.
+    /// Selects the rest of the range from the matcher's recent batches. Returns `None` if they do not cover it, or a limit is
+    /// reached.
     pub fn close_gap(mut self, recent: &Recent, budget: &mut usize, hub: &Hub) -> Option<SelectedRecords> {
         let first = recent.batches.partition_point(|(from, _)| *from <= self.start).checked_sub(1)?;
         for (from, batches) in recent.batches.range(first..) {
@@ -285,7 +297,7 @@ impl Scan {
         Self { hub: Arc::clone(hub), purpose, walk: None, step_cost }
     }
 
-    /// `from` is where the read began.
+    /// Takes the result of the read that `ScanStep::Read` asked for. `from` is where the read began.
     pub fn on_read(&mut self, from: Offset, chunk: Chunk) {
         self.walk = Some(match &mut self.purpose {
             Purpose::Match { matcher, has_read } => {

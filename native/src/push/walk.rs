@@ -1,4 +1,8 @@
-//! Visits the records of stored batches, in steps of bounded cost. A cost is an estimate of work, in units of at most 100 ns.
+//! Visits the records of stored batches, for the filters of subscriptions, for tables and for the key index.
+//!
+//! A data thread serves many clients, and one batch can hold a million records. So a `Walk` proceeds in steps. Each step has a
+//! budget, pauses when that is spent, and the next resumes at the same record. A *cost* is an estimate of work, in units of at
+//! most 100 ns. Visiting a record costs 1, plus what the visitor returns.
 //!
 //! Produce validation has checked the records, so only the fields that a filter needs are parsed. The CRC is checked, because
 //! selected records are sent with a new one.
@@ -21,7 +25,8 @@ pub const BYTES_PER_COST: usize = 256;
 /// A batch that decompresses to more is left to the thread pool.
 const INLINE_SIZE_MAX: usize = 256 << 10;
 
-/// Stands for a key, as in compaction. Its hash function has a secret seed, so a client cannot make two keys collide.
+/// A 128-bit hash that is used in place of a key, as in compaction. The hash function has a secret seed, so a client cannot make
+/// two keys collide.
 pub type KeyHash = (u64, u64);
 
 pub struct Record<'bytes> {
