@@ -1,5 +1,8 @@
-//! The part of a partition's checkpoint that maintains its files of aborted transactions: it deletes those that are no longer
-//! needed and spills entries from memory. A partition has one such task at a time, so a name is free before it is used again.
+//! Maintains a partition's files of aborted transactions, as part of a checkpoint (`checkpointer.rs`).
+//!
+//! A `read_committed` consumer needs the list of aborted transactions, which can grow without bound. So a checkpoint *spills* the
+//! entries that can no longer be truncated from memory to a file, and deletes the files whose entries are no longer needed. A
+//! partition has one such task at a time, and it deletes before it writes, so a file name is free before it is used again.
 
 use super::environment::Environment;
 use super::log::transactions::aborted_file::{AbortedFile, Spill, file_name};

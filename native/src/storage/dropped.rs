@@ -1,4 +1,6 @@
-//! Keeps the records that a replica drops although they may have been acknowledged (durability.md rule 49).
+//! Saves the records that a replica is about to drop although they may have been acknowledged, so that an operator can still
+//! recover them (durability.md rule 49). That happens when a follower truncates after an unclean election (`keep_tail`), when a
+//! damaged replica is replaced by a new copy (`keep_segments`), and when recovery meets a damaged journal.
 //!
 //! ```text
 //!   dropped/<topic id>-<partition>.<cause>.<leader epoch>.<first offset>[-<last offset>][.<generation>].log

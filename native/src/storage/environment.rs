@@ -16,7 +16,8 @@ pub struct Environment {
     pub paths: DataPaths,
     /// The time of the current tick.
     pub now: Now,
-    /// Set while the wall clock is not confirmed, to the clocks when the store last relied on it. See `Store::set_may_expire`.
+    /// Set while other nodes have not confirmed the wall clock, during which nothing expires. It holds the time at which the
+    /// store last relied on that clock. See `Store::set_may_expire`.
     pub unconfirmed_since: Option<Now>,
     pub io: Box<dyn Io>,
     pub tasks: Tasks<TaskResult>,
@@ -28,7 +29,7 @@ pub struct Environment {
     pub repair: RepairNotices,
     pub counters: StoreCounters,
     pub backlog: Backlog,
-    /// The last guard that a verification of a transaction was given.
+    /// The last number that was issued to identify a transaction's verification (`log/transactions/verifications.rs`).
     pub last_guard: u64,
     /// See `Store::set_disk_full`.
     pub is_disk_full: bool,

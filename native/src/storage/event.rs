@@ -1,3 +1,8 @@
+//! The events and errors of a `Store`, the storage engine of one shard.
+//!
+//! The store never blocks. Its owner, the shard's thread, submits a request with a `RequestId`, and takes the result later as an
+//! `Event` with the same id. `partition` is always a *handle*, the number that identifies a partition within its shard.
+
 use super::FileRegion;
 use crate::io::{AlignedBuffer, IoError};
 use crate::protocol::records::batch::BatchError;

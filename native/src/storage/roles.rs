@@ -1,5 +1,10 @@
 //! Connects each partition's `Replica` state machine to the store: passes it what happens to the log, and turns its decisions
 //! into events, ISR proposals and the lists of partitions that need attention.
+//!
+//! The `Replica` decides the role, the high watermark and when to acknowledge, but does no I/O and knows no other partition. The
+//! rest of the store calls the `on_*` functions here after each change. A *held* acknowledgement is that of an `acks=all` batch
+//! which is durable on the leader and waits for the followers. A *proposal* asks the controller to change the in-sync replicas
+//! (ISR). What depends only on time, such as a follower's lag, is handled by the periodic `sweep`.
 
 use super::append::responses::reject_waiting;
 use super::environment::Environment;
@@ -175,7 +180,7 @@ pub fn on_follower_changed(env: &mut Environment, state: &mut Partition, handle:
     advance(env, state, handle);
 }
 
-/// Draws the conclusions from whatever the replica has learned.
+/// Advances the high watermark, sends the acknowledgements that it releases, and proposes a change of the ISR if one is due.
 pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
     let has_moved = releasing(env, state, handle, |state, release| state.advance_high_watermark(release));
     if has_moved && state.replica().serves_consumers() {

@@ -1,4 +1,6 @@
-//! Divides an import into its batches (durability.md rules 46 and 48).
+//! Divides an import into its batches (durability.md rules 46 and 48). An *import* is one append of several batches that were
+//! copied from another log into a read-only partition. They keep their offsets, so there may be gaps between them. `append.rs`
+//! calls `next_batch` until one batch is left.
 //!
 //! An import stays one `PendingAppend` that shrinks from the front. It waits at the front of its partition's queue and is
 //! rejected as a whole, so no other append comes between its batches. Only its last batch is acknowledged.

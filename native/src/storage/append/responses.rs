@@ -1,4 +1,6 @@
 //! Responses to appends that are not stored: acknowledgements of duplicates, and rejections.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::environment::Environment;
@@ -48,7 +50,7 @@ pub fn reject_from(
 ) {
     use AppendError::{NotFollower, NotLeader};
     record_rejection(env, state.rejected_batches_mut(), append, &error);
-    // The partition may have become settled.
+    // Replication waits for a partition to have no waiting append (`ReplicaStatus::is_settled`), which may now be so.
     if state.replica().is_replicated() {
         env.replicas.changed.insert(partition);
     }

@@ -1,4 +1,9 @@
 //! Decides which transactional batches and markers a leader accepts (durability.md rules 33 and 34). Followers check nothing.
+//!
+//! `append.rs` calls `check` before a batch gets its offset, and `on_appended` afterwards. A producer's first batch in a
+//! transaction is accepted only once its coordinator has *verified* that the transaction includes this partition (KIP-890). A
+//! *strict* marker is one of transaction version 2, in which the producer's epoch rises with every transaction. It carries the
+//! new epoch: the marker with epoch 6 ends the transaction that was written in epoch 5.
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
@@ -25,7 +30,7 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
     let Some(marker) = marker else {
         return if may_write(state, producer)? { Ok(()) } else { Err(AppendError::NoTransaction) };
     };
-    // Such a marker has the epoch of the producer's next transaction. If that one is open, the marker is a late repetition.
+    // A strict marker has the epoch of the producer's next transaction. If that one is open, the marker is a late repetition.
     if let Some(open) = open.filter(|open| origin == AppendOrigin::StrictMarker && open.producer_epoch == header.producer_epoch) {
         // No epoch follows the highest one, so a marker with it ends the transaction that has it.
         if header.producer_epoch < i16::MAX {

@@ -7,6 +7,10 @@
 //! ```
 //! A swap changes no offset and no latest value, so it needs no journal entry and holds up no append. After a crash the
 //! checkpoint lists either the old segments or the new ones, and recovery deletes the others.
+//!
+//! A *plan* lists the closed segments that one compaction pass may replace. Its *generation* is a rising number that goes into
+//! the names of the new files, so that they can exist beside the old ones. The *swap* puts them into the partition's list of
+//! segments. The checkpoint record is kept in two copies, and recovery may use either.
 
 mod plan;
 mod replaced;

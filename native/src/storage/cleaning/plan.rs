@@ -1,4 +1,6 @@
-//! What the store hands to the cleaner, and what it takes back. Both are plain values that may cross threads.
+//! What the store tells the log cleaner, which compacts segments on another thread and cannot see the store's state. The
+//! scheduler compares the `DirtyLog` of each compacted partition to choose one. It then gets a `CleaningPlan`, which has
+//! everything that one compaction pass needs. Both are plain values that may cross threads.
 
 use crate::storage::log::compaction::CompactionConfig;
 use crate::storage::log::segment::SegmentName;

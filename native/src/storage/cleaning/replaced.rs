@@ -1,5 +1,6 @@
-//! Deletes the files that swaps have replaced. A file stays while a checkpoint copy lists it, while it is being read, and for
-//! `file.delete.delay.ms`, so that responses that were half sent at the swap can continue from the same bytes.
+//! Deletes the old segment files after compaction has swapped new ones into the log. A replaced file stays while either copy of
+//! the checkpoint record lists it, because recovery would need it. It also stays while it is being read, and for
+//! `file.delete.delay.ms`, so that a response that was half sent at the swap can continue from the same bytes.
 
 use crate::storage::TaskResult;
 use crate::storage::log::compaction::ReplacedSegment;

@@ -5,6 +5,11 @@
 //! leader epoch u32 · end before u64 · offset u64 · size u32 · batch CRC u32 · value u64 · timestamp i64 · ownership u64 · CRC of
 //! these u32
 //! ```
+//!
+//! The *ownership number* rises each time that the partition moves to another shard, and so to another journal. It tells recovery
+//! which of two journals has the partition's later entries.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};

@@ -1,3 +1,12 @@
+//! Collects the entries that go to the write-ahead journal in one write, and so share one sync. `writer.rs` adds entries to a
+//! `Group` until it submits it, and asks it how large the write would be.
+//!
+//! A write is a header that lists the entries, followed by their batches. A small write is *packed*: copied into one buffer. A
+//! large one refers to the batches where they are (`gather.rs`). A batch may instead be written straight to its segment (a
+//! *direct append*), and the journal then stores only a short *descriptor* of it.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
+
 use super::direct_append::DirectAppend;
 use super::entry::{Entry, EntryKind};
 use super::gather::Gather;

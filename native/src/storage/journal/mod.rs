@@ -1,4 +1,8 @@
-//! The write-ahead journal: journal writes, checkpoints, the superblock and recovery scans (durability.md).
+//! The write-ahead journal of a shard, which makes the batches of many partitions durable with one sync.
+//!
+//! `writer` appends to it, and `scan` reads it back during recovery. A `checkpoint` record says where that replay starts, and the
+//! `superblock` lists the journals of a data directory. `metadata` is a separate, smaller journal for the cluster's Raft log.
+//! docs/internals/durability.md has the numbered rules that these files cite.
 
 pub mod ab_file;
 pub mod checkpoint;

@@ -8,6 +8,8 @@
 //!     |xxxxx head  free  tail xxxxxxxxxxxxxxxxxxxxxxxxxxx|  (too short for the next one)
 //! ```
 //! A write never straddles the end of the file. A write that would reach the replay start position has to wait (rule 2).
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::io::BLOCK_SIZE;
 use std::collections::VecDeque;

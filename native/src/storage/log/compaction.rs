@@ -1,4 +1,9 @@
 //! What a partition knows about the compaction of its log. This module does no I/O; `LocalLog` changes the state.
+//!
+//! A compaction pass writes new segment files, whose names carry the pass's *generation*, a rising number. A *swap* then puts
+//! them into the log. The replaced files stay for a while, so that a response that has started can finish from the same bytes.
+//! Say a response began in generation 3, and generation 4 has since replaced two segments by one. `segments_in(3)` still returns
+//! the old two.
 
 use super::segment::Segment;
 use crate::protocol::records::batch::BatchHeader;
@@ -75,7 +80,7 @@ pub struct Compaction {
     /// The generation of the plan that is with the cleaner, and the partition's truncation count when it was made.
     pub planned: Option<(Generation, u32)>,
     pub replaced: Vec<ReplacedSegment>,
-    /// Files of older generations have been deleted.
+    /// The oldest generation in which the whole log can still be read. Files that older ones need have been deleted.
     pub(super) oldest_whole: Generation,
     /// The highest `CleaningResult::surveyed_to` since the log was opened.
     pub(super) surveyed_to: Offset,

@@ -1,3 +1,5 @@
+//! The topic settings that the storage engine needs, with the name of the topic config that each comes from.
+
 use crate::storage::types::Durability;
 
 /// The topic settings that the data plane applies to one partition's log.

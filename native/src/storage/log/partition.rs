@@ -2,6 +2,8 @@
 //!
 //! A `Partition` joins the replica's log (`LocalLog`) with its role (`Replica`) and its `Lifecycle`, and holds the appends that
 //! are not in the log yet. Each part asserts its own invariants. The operations here are those that concern several parts.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 mod batches;
 mod lifecycle;
@@ -43,11 +45,12 @@ pub struct Partition {
     rejected_batches: RejectedBatches,
     inherited_batches: InheritedBatches,
     verifications: Verifications,
-    /// Present while this replica leads, and is asked about its keys.
+    /// The offset of each key's latest record. It exists only while this replica leads and is asked about its keys.
     latest_offsets: Option<Box<LatestOffsets>>,
     /// No plain record and no commit marker is at or above this offset.
     committed_end: Offset,
-    /// The leader's high watermark when this replica last copied records from below it, which may have been compacted.
+    /// The leader's high watermark when this replica last copied records from below it. The leader may have compacted those
+    /// records, which `replaced_below` has to allow for.
     copied_below: Offset,
     /// Appends waiting for a segment roll, a preallocation or a partition operation, in arrival order.
     waiting: VecDeque<PendingAppend>,
@@ -188,7 +191,9 @@ impl Partition {
         self.producers().transactions.last_stable(self.high_watermark()).max(self.log_start())
     }
 
-    /// Compaction may have removed a record because one below this offset replaces it.
+    /// An offset above every record for whose sake compaction may have removed an older one. Say key `a` was at 40 and is written
+    /// again at 120. Once compaction may have removed the record at 40, this is above 120, so a reader that goes on to this
+    /// offset does not miss the key.
     #[must_use]
     pub fn replaced_below(&self) -> Offset {
         let compaction = self.compaction();

@@ -20,7 +20,8 @@ pub fn expired_start(state: &LocalLog, expiry_ms: Option<i64>, monotonic_ms: u64
     expired_start_under(state.config(), state, expiry_ms, monotonic_ms)
 }
 
-/// Like `expired_start`, with the limits of `config`. A tiered partition has two sets of limits, and the store applies neither.
+/// Like `expired_start`, with the limits of `config`. A tiered partition has local and total limits, which the caller passes in,
+/// because the store applies neither by itself.
 #[must_use]
 pub fn expired_start_under(config: &LogConfig, state: &LocalLog, expiry_ms: Option<i64>, monotonic_ms: u64) -> Option<Offset> {
     let mut remaining_size = state.segments().size();

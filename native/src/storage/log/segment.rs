@@ -1,3 +1,8 @@
+//! A segment's metadata in memory, the names of its files, and the paths of everything else in a data directory.
+//!
+//! As in Kafka, a partition's log is a sequence of segment files, each named after its base offset. A segment's *generation* is 0
+//! (`Generation::APPENDED`) if appends wrote it, and otherwise the number of the compaction pass that did.
+
 use crate::io::{IoError, IoResult};
 use crate::storage::types::partition_record::{CompactionProgress, SegmentRecord};
 use crate::storage::types::{FilePosition, Generation, Offset, PartitionId};
@@ -113,7 +118,8 @@ impl SegmentName {
             .filter(|name| name.stem() == stem)
     }
 
-    /// Whether this file, which is not part of the log, is a swap's leftover: one that was replaced, or was not swapped in.
+    /// Whether compaction left this file behind, given that it is not part of the log. It was then either replaced, or written by
+    /// a pass whose result was never used.
     #[must_use]
     pub fn is_left_by_cleaning(self, progress: &CompactionProgress) -> bool {
         self.generation != Generation::APPENDED || self.base < progress.gaps_below

@@ -1,5 +1,7 @@
 //! Streaming batch verification for read-ahead. It applies the same checks as `valid_prefix`, but to data that arrives in
 //! chunks of any size, and runs on the thread that reads the data.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::io::Verifier;
 use crate::protocol::records::batch::{ATTRIBUTES_AT, BatchHeader, HEADER_SIZE};

@@ -1,4 +1,6 @@
 //! Reads from ring memory, which still holds the most recent batches. They need no I/O and no copy.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::io::SharedSlice;
 use crate::storage::log::partition::HotBatch;

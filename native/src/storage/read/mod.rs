@@ -1,5 +1,11 @@
 //! The read path. Batches are served from ring memory if they are still there, and otherwise from the segment file;
 //! `ReadOutcome` covers all cases. The leader and in-sync followers serve consumers, and only below the high watermark.
+//!
+//! *Ring memory* is the shared buffer in which recent batches arrived (`hot.rs`). For older ones, a read prefers a *file region*:
+//! a range of a segment that is known to be valid and in the page cache, and is sent with sendfile (`zero_copy.rs`). Otherwise a
+//! background task reads the batches into a buffer and verifies them (`file_read.rs`), and the result arrives as an event. A read
+//! whose batches are not in their file yet is *parked* until they are. A sequential reader also starts read-ahead
+//! (`read_ahead.rs`), so that its next reads find file regions.
 
 pub mod aborted;
 pub mod batch_verifier;

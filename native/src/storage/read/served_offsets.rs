@@ -1,4 +1,7 @@
 //! A snapshot of everything that decides what a consumer may read from this replica: the leader, or an in-sync follower.
+//!
+//! A reader that works in several steps compares the snapshot from its start with a later one, to notice a truncation, a
+//! compaction or a change of leader in between.
 
 use super::served;
 use crate::storage::ReadError;

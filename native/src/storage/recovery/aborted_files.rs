@@ -1,4 +1,6 @@
-//! Compares a recovered partition's aborted transactions with the files in its directory.
+//! Checks a partition's files of aborted transactions at the end of its recovery (`replay.rs`). The checkpoint restores the
+//! *index* of aborted transactions, whose older entries are in `.aborted` files in the partition's directory. After a crash, the
+//! directory may have files that the index does not list, and damage may have removed some that it does.
 
 use crate::io::disk::task::Files;
 use crate::io::{DirEntry, IoResult};

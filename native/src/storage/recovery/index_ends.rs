@@ -1,4 +1,7 @@
 //! Determines during recovery how much of each partition's last segment is covered by the index file from the previous run.
+//!
+//! A crash can lose the end of a segment and keep its index. New batches would then reuse positions that the index still
+//! describes. So `replay.rs` deletes an index that reaches beyond its recovered segment.
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoResult, Op, OpenMode};

@@ -1,5 +1,12 @@
 //! The first phase of recovery: reads the superblock, checkpoints, partition directories and identity files of the previous
 //! run. Unknown directories are quarantined, and those of deleted topics are renamed to tombstones.
+//!
+//! The *superblock* names the previous run (its *incarnation*) and its journals. Each shard's *checkpoint* has the state of its
+//! partitions at the point where the replay of its journal starts. This file compares them with the directories on disk and the
+//! topics in the metadata, and prepares one `Replay` for each partition. To *quarantine* is to take out of service without
+//! deleting, and a *tombstone* is a directory that is renamed for later deletion.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::{OpenError, Recovery, describe};
 use crate::io::disk::task::Files;

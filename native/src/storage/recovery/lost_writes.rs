@@ -1,5 +1,10 @@
-//! Continues without the journal writes from a damaged one on, which may have been acknowledged (durability.md rule 50). A
-//! replica is left with a prefix of its log, as after a power cut that tore that write, and copies the rest from its leader.
+//! Lets a node of a cluster start although a write in the middle of its journal is damaged (durability.md rule 50).
+//!
+//! Say write 41 is unreadable, and writes 42 and 43 are intact. Replay ends after write 40, although all three may have been
+//! acknowledged. Each replica is left with a prefix of its log, as after a power cut that tore write 41, and copies the rest from
+//! its leader. In case the leader lacks them, the later batches that can still be found are first saved in `dropped/`. A
+//! partition is quarantined instead if no other node can restore it, or if the lost writes did more than append to it or advance
+//! its log start.
 
 use super::{OpenError, Recovery};
 use crate::storage::dropped::{DroppedFile, Source};

@@ -1,5 +1,7 @@
 //! The last phase of recovery: creates the new incarnation's journals and checkpoints before its superblock is written, and
 //! cleans up afterwards.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::super::partition_files::{remove_tombstone, rename_durably};
 use super::{OpenError, OpenOptions, Recovered, RecoveredShard, Recovery, has_reserve, shard_of};

@@ -4,6 +4,8 @@
 //! An `fsync` partition consists of exactly what its checkpoint and the journal contain; anything more in its files is
 //! truncated at the end. A `buffered` partition is extended past the cursor by the longest sequence of valid batches in its
 //! files.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::aborted_files;
 use super::index_ends::IndexEnd;

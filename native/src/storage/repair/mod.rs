@@ -1,5 +1,6 @@
-//! The store's side of the scrub and of repair (durability.md rules 42 to 45). It offers three bounded steps, and the node's
-//! scheduler (ts/broker/repair) decides when to take them:
+//! The store's side of the scrub, which reads segments in the background to find damage, and of repair, which restores damaged
+//! batches from another replica (durability.md rules 42 to 45). It offers three bounded steps, and the node's scheduler
+//! (ts/broker/repair) decides when to take them:
 //!
 //! ```text
 //!   check  reads part of a segment from the device and verifies it                    on the damaged replica

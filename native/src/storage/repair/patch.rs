@@ -1,5 +1,9 @@
 //! Writes another replica's batches over damaged ones (durability.md rule 43). Only the bytes that were there before are ever
 //! written, so a crash in the middle leaves the segment no worse than it was.
+//!
+//! In a log that was never compacted, a leader epoch and an offset identify a batch, so any valid copy that continues the log is
+//! the right one (`continuation`). Replicas compact independently, so in a compacted log a copy must also resemble what is left
+//! of the damaged batch (`recognized_batch`).
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, IoError, IoResult, OpenMode};

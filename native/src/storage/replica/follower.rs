@@ -1,4 +1,6 @@
-//! What a follower knows about its leader's log in one leader epoch.
+//! The state of a replica while it follows one leader in one leader epoch: the offsets that the leader has sent, and whether the
+//! two logs are known to match. `Replica` (mod.rs) derives the follower's high watermark and log start from it, and replaces it
+//! when the role changes.
 
 use super::NodeId;
 use crate::storage::types::Offset;
@@ -6,10 +8,12 @@ use crate::storage::types::Offset;
 pub struct Follower {
     pub leader: NodeId,
     pub leader_high_watermark: Offset,
+    /// The offset below which, according to the leader, every replica holds the log. Compaction removes tombstones only below it.
     pub held_by_all: Offset,
     /// The leader has accepted this log as a prefix of its own.
     pub is_prefix: bool,
-    /// Set if compaction requires a reset (rule 41): the offset up to which this log matches the leader's.
+    /// Set if this compacted log must be dropped and copied again, because it may have missed a tombstone (durability.md rule
+    /// 41). It is the offset up to which this log matches the leader's.
     pub rebuild_matches: Option<Offset>,
     leader_log_start: Offset,
     /// The leader's high watermark when it first reported `leader_log_start`.

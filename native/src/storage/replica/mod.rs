@@ -207,9 +207,9 @@ impl Replica {
         self.leader_epoch
     }
 
-    /// Whether the log may never have been compared with a leader's since the last unclean election. `known_epoch` is the last
-    /// epoch in which it is known to have been. A replica that may be elected has caught up since, even if its log is empty and
-    /// it has restarted, so that nothing else shows it.
+    /// Whether this log may still hold records that the last unclean election discarded, because it has not been compared with a
+    /// leader's log since. `known_epoch` is the last leader epoch in which it is known to have been compared. A replica that may
+    /// be elected has caught up since that election, even if its log is empty and it has restarted, so that no epoch shows it.
     #[must_use]
     pub fn may_predate_unclean_election(&self, known_epoch: Option<i32>) -> bool {
         !self.is_eligible && known_epoch.unwrap_or(-1) < self.unclean_epoch
@@ -388,7 +388,7 @@ impl Replica {
         self.high_watermark > before
     }
 
-    /// Lets time pass: times out held acknowledgements, and notes which followers are not to blame for them.
+    /// Times out held acknowledgements, and restarts the lag of the followers that have everything which is durable here.
     pub fn sweep(&mut self, log: LogEnds, now_ms: u64, release: impl FnMut(Ack, AckResult)) {
         if let State::Leader(leader) = &mut self.state {
             leader.excuse_followers_at(log.durable, now_ms);

@@ -1,4 +1,6 @@
-//! Finds the followers that have stopped, so that commits wait for them much less than the lag limit (decision 0177).
+//! Finds the followers that have stopped, for example on a hung disk (decision 0177). Every `acks=all` write waits for such a
+//! follower until it leaves the in-sync replicas (ISR), which by the ordinary lag limit takes 5 s by default. The leader
+//! (`leader.rs`) can remove a stalled one much sooner, if the ISR can spare it.
 //!
 //! A node is stalled once it has trailed another follower in some partition for the stall limit, without progress in any. A node
 //! that is only overloaded keeps making progress, so it stays in sync and slows the producers down.
@@ -15,7 +17,8 @@ const BACKOFF_FIRST_MS: u64 = 1000;
 const BACKOFF_MAX_MS: u64 = 16_000;
 /// A stall counts as a repeat if it comes within this time after the backoff.
 const REPEAT_MS: u64 = 2000;
-/// The least time in which this thread reads the reports that arrived while it was busy.
+/// A node is checked twice before it counts as stalled, at least this far apart. In between, this thread reads the followers'
+/// reports that arrived while it was busy.
 const RECHECK_MS: u64 = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

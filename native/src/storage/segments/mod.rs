@@ -1,5 +1,8 @@
 //! The cache of open segment files and their indexes. Files are leased from a bounded set of descriptors, and opened in a
 //! background task if necessary.
+//!
+//! Reads, writes and preallocations each hold a *lease* on the file while they use its descriptor. A repair step opens the file
+//! by itself, and *pins* it instead. Either keeps the file from being truncated or deleted.
 
 pub mod index;
 pub mod walk;

@@ -1,4 +1,6 @@
 //! Scans the batch headers of a segment file in chunks, reading as little of the batch contents as possible.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::io::disk::task::Files;
 use crate::io::{AlignedBuffer, FileId, OpenMode};

@@ -1,4 +1,6 @@
 //! Plans one segment write from a partition's queue of unwritten batches. This module does no I/O.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::io::{BLOCK_SIZE, IOV_MAX, SharedSlice};
 use crate::storage::log::partition::UnwrittenBatch;

@@ -1,5 +1,11 @@
 //! A partition's batches in memory: those that wait to be appended, those that wait for their segment write, and the recent
 //! ones that readers take from ring memory.
+//!
+//! A client's batch arrives in a slot of a *ring*, the shared-memory buffer through which other threads send batches to this
+//! shard, and normally stays there. It is a `PendingAppend` until it has an offset, and then an `UnwrittenBatch` until it is in
+//! its segment file. From its append until the ring reuses the slot, it is also a `HotBatch`, which readers can take without I/O.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::positions::LogPosition;
 use crate::io::{AlignedBuffer, IoError, SharedSlice};

@@ -10,6 +10,8 @@
 //!                                     ▲────────── Delete ─────────┘
 //! ```
 //! A partition is removed from its shard while it is `Released` or `Deleting`, or `Arriving` if its creation fails.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::storage::types::partition_record::PartitionRecord;
 

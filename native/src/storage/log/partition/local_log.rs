@@ -2,6 +2,8 @@
 //!
 //! The log's parts must agree on where it starts and ends, so other modules can only read them. Every change is one operation
 //! here, which updates all the parts that it concerns. The operations that also concern the role are reached through `Partition`.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::batches::TaskCount;
 use super::positions::{Spilled, Unsynced};

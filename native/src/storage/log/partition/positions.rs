@@ -5,6 +5,13 @@
 //!   (replay start)   (recovery point)  (page cache)        (log end)
 //!                              durable: between synced and appended, advanced by the journal
 //! ```
+//!
+//! An appended batch is *durable* once it is in the write-ahead journal or, on a `buffered` topic, in the page cache. It is
+//! *written* once it is in its segment file, and *synced* once a checkpoint has synced that file. It is *checkpointed* once the
+//! checkpoint's record says so, and only then can recovery do without its journal entry. A *control entry* is a journal entry
+//! without a batch, such as a truncation, and the *shard sequence* numbers all entries of the journal.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::storage::log::producer_state::ProducerState;
 use crate::storage::log::producer_state::file::ProducerFile;

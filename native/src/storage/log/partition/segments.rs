@@ -1,4 +1,6 @@
 //! A partition's list of segments, and the disk space that is preallocated for the active one.
+//!
+//! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::storage::log::segment::Segment;
 use crate::storage::types::{FilePosition, Generation, Offset};

@@ -8,6 +8,9 @@
 //!    forever, or its aborted records are committed with the producer's next transaction.
 //!
 //! A guard is issued before step 1, and step 2 voids it. Only a leader has verifications, and they are never stored.
+//!
+//! A *guard* is a number that identifies one attempt at verification. `begin` issues it, and `confirm` accepts the coordinator's
+//! answer only if the producer's entry still has that number.
 
 use super::OPEN_TRANSACTIONS_MAX;
 use std::collections::BTreeMap;
