@@ -6,9 +6,9 @@
 //! 2 grown       id 16 · partitions u32
 //! 3 configured  id 16 · config
 //! 4 deleted     id 16
-//! config: batch size max u32 · segment size max u64 · segment age max ms u64 · index interval u32 · LogAppendTime u8 ·
-//!         durability u8 · retention ms u64 · retention size u64 (for both, all ones means no limit) ·
-//!         producer expiration ms u64
+//! config: batch size max u32 · segment size max u64 · segment age max ms u64 · index interval u32 · flags u8 ·
+//!         durability u8 · retention ms u64 · retention size u64 (for both, all ones means no limit)
+//! flags:  1 LogAppendTime · 2 records are not validated
 //! ```
 
 use super::Topic;

@@ -40,11 +40,6 @@ export interface Listener {
   onReset?(): void;
   /** `isHandover` is true if a welcomed connection replaces this one. `onOpen` then follows in the same task. */
   onLost?(isHandover: boolean): void;
-  /**
-   * The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this
-   * monotonic time.
-   */
-  onStall?(sinceMs: number): void;
   onPush?(push: Push): void;
   onEvent?(event: SubscriptionEvent): void;
   /** Receives the other messages that respond to no request, such as a group's assignments. */
@@ -406,9 +401,6 @@ export class Connection {
         paceMs: () => (isInProcess ? inProcessPaceMs : this.#dialer.paceMs),
         ping: () => this.#sendPing(),
         onChange: () => isInProcess || this.#updateSearch(),
-        onStall: (sinceMs) => {
-          for (const listener of [...this.#listeners]) listener.onStall?.(sinceMs);
-        },
         onDead: () => this.#reconnect({ code: closedNormally, reason: 'a ping timed out' }),
       },
       welcome,

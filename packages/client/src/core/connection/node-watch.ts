@@ -15,8 +15,7 @@
 //   controller, clients stay where they are.
 //
 // Say a node freezes after a message at 0 s. The client pings at 1.2 s, and starts a check at 2 s. From 3 s on, it may move to
-// another node. If it has found none by 3.2 s, the watch reports a *stall*: a period for which messages may be missing. If there
-// is still no message `pingTimeoutMs` after the ping, the connection is closed.
+// another node. If there is still no message `pingTimeoutMs` after the ping, the connection is closed.
 
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Welcome } from '@millrace/protocol/proto/generated/messages';
@@ -36,8 +35,6 @@ export interface NodeWatchPorts {
   ping(): void;
   /** `trouble` may have changed. */
   onChange(): void;
-  /** The client may be missing messages that were due since `sinceMs`, on the monotonic clock. */
-  onStall(sinceMs: number): void;
   onDead(): void;
 }
 
@@ -48,11 +45,11 @@ export interface NodeWatchPorts {
 const quietMs = 1_200;
 /** A busy connection pings this often, to learn whether its node is cut off. */
 const busyMs = 5_000;
-/** If no message follows a ping, the node counts as silent after `checkMs`, and a stall is reported after `stallMs`. */
-const unanswered = { checkMs: 800, stallMs: 2_000 };
+/** If no message follows a ping for this long, the node counts as silent. */
+const silentMs = 800;
 /** The pause before the next check, if the node has passed one. */
 const recheckMs = 5_000;
-/** An isolation counts as a stall only after this long, because every node is isolated for a moment when the controller dies. */
+/** An isolation is reported only after this long, because every node is isolated for a moment when the controller dies. */
 const isolatedMsMin = 5_000;
 
 export class NodeWatch {
@@ -105,7 +102,6 @@ export class NodeWatch {
     this.isIsolated = status.isIsolated && nowMs - isolatedSinceMs >= isolatedMsMin;
     this.#schedulePing();
     this.#ports.onChange();
-    if (this.isIsolated) this.#ports.onStall(isolatedSinceMs);
   }
 
   /** Whether to move to the node that has sent this Welcome on another connection. */
@@ -126,12 +122,11 @@ export class NodeWatch {
   }
 
   ping(timeoutMs?: number): void {
-    const { clock, random, paceMs, pingTimeoutMs, onStall, onDead } = this.#ports;
+    const { clock, random, paceMs, pingTimeoutMs, onDead } = this.#ports;
     this.#lastPingMs = clock.monotonicMs();
     this.#isSuspected = false;
     if (this.#waits.length === 0) {
-      this.#checkAfter(unanswered.checkMs + (random() * paceMs()) / 3);
-      this.#waits.push(clock.after(Math.max(unanswered.stallMs, paceMs() / 3), () => onStall(this.#lastMessageMs)));
+      this.#checkAfter(silentMs + (random() * paceMs()) / 3);
       this.#waits.push(clock.after(pingTimeoutMs, onDead));
     }
     if (timeoutMs !== undefined) this.#waits.push(clock.after(timeoutMs, onDead));
