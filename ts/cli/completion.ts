@@ -38,8 +38,7 @@ function subcommandRules(commands: readonly NamedCommand[]): readonly Rule[] {
   for (const { commandName, summary } of commands) {
     let before = '';
     for (const word of commandName.split(' ')) {
-      const words = following.get(before) ?? new Map<string, string>();
-      following.set(before, words);
+      const words = following.getOrInsertComputed(before, () => new Map<string, string>());
       if (`${before}${word}` === commandName) words.set(word, firstClause(summary));
       else if (!words.has(word)) words.set(word, `The ${word} commands`);
       before += `${word} `;

@@ -105,11 +105,7 @@ const validators = new WeakMap<Type.TSchema, Validator>();
 
 /** Compiles the schema when it is first used, which keeps that work out of the node's start. */
 export function matches<T>(schema: Schema<T>, value: unknown): value is T {
-  let validator = validators.get(schema);
-  if (validator === undefined) {
-    validator = Compile(schema as Type.TSchema);
-    validators.set(schema, validator);
-  }
+  const validator = validators.getOrInsertComputed(schema, () => Compile(schema as Type.TSchema));
   return validator.Check(value);
 }
 

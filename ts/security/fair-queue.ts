@@ -28,9 +28,8 @@ export class FairQueue {
         void task()
           .then(resolve, reject)
           .finally(() => this.#onFinished());
-      const waiting = this.#byNetwork.get(network) ?? [];
+      const waiting = this.#byNetwork.getOrInsert(network, []);
       waiting.push({ start, drop: () => resolve(undefined) });
-      this.#byNetwork.set(network, waiting);
       this.#waitingCount += 1;
       this.#startNext();
       if (this.#waitingCount > this.#waitingMax) this.#dropOne(network, waiting);

@@ -51,11 +51,8 @@ export class RuleSetKeys {
 
   async find(set: RuleSet, header: JWSHeaderParameters): Promise<FoundKeys> {
     const { name, issuer, jwksUrl, publicKeys } = set;
-    if (publicKeys !== undefined) {
-      const keys = this.#listed.get(set) ?? publicKeys.map((pem) => createPublicKey(pem));
-      this.#listed.set(set, keys);
-      return keys;
-    }
+    if (publicKeys !== undefined)
+      return this.#listed.getOrInsertComputed(set, () => publicKeys.map((pem) => createPublicKey(pem)));
     const source = `${issuer} ${jwksUrl}`;
     if (this.#published.get(name)?.source !== source)
       this.#published.set(name, { source, keys: this.#newKeySet(refreshMs, () => readProviderKeys(set)) });

@@ -256,8 +256,7 @@ function boundLookups(commits: readonly CurrentCommits[]) {
   for (const each of commits) {
     const { topic, topicId } = each;
     for (const bounds of [starts, ends]) {
-      const known = bounds.get(topicId) ?? new Map<number, number | undefined>();
-      bounds.set(topicId, known);
+      const known = bounds.getOrInsertComputed(topicId, () => new Map<number, number | undefined>());
       for (const partition of [...committedPartitions(each), ...each.uncommitted]) {
         if (known.has(partition)) continue;
         known.set(partition, undefined);

@@ -40,9 +40,7 @@ export class ServiceClients implements ServiceCaller {
   }
 
   #clientFor(service: ServiceName): ServiceClient {
-    const client = this.#clients.get(service) ?? new ServiceClient(service, this.#ports);
-    this.#clients.set(service, client);
-    return client;
+    return this.#clients.getOrInsertComputed(service, () => new ServiceClient(service, this.#ports));
   }
 }
 

@@ -36,8 +36,7 @@ class Handovers {
   add(partition: LayoutPartition): void {
     const [leader, ...followers] = partition.replicas;
     if (leader === undefined || !leader.isTarget) return;
-    const byFollower = this.#byLeader.get(leader) ?? new Map<LayoutNode, LayoutPartition[]>();
-    this.#byLeader.set(leader, byFollower);
+    const byFollower = this.#byLeader.getOrInsertComputed(leader, () => new Map<LayoutNode, LayoutPartition[]>());
     for (const follower of followers) {
       if (follower.isTarget && byFollower.get(follower)?.push(partition) === undefined) byFollower.set(follower, [partition]);
     }

@@ -86,10 +86,7 @@ export function* layoutOf(cluster: ClusterDescription, nodesToEmpty: readonly nu
   const nodes = new Map<number, LayoutNode>();
   for (const { nodeId, rack, isAvailable } of cluster.nodes.toSorted((a, b) => a.nodeId - b.nodeId))
     nodes.set(nodeId, new LayoutNode(nodeId, rack, isAvailable && !nodesToEmpty.includes(nodeId)));
-  const nodeOf = (nodeId: number) => {
-    if (!nodes.has(nodeId)) nodes.set(nodeId, new LayoutNode(nodeId, undefined, false));
-    return nodes.get(nodeId) as LayoutNode;
-  };
+  const nodeOf = (nodeId: number) => nodes.getOrInsertComputed(nodeId, () => new LayoutNode(nodeId, undefined, false));
   const partitions: LayoutPartition[] = [];
   for (const description of cluster.partitions) {
     // The first rank is a hash. It mixes the topics among partitions of equal size.

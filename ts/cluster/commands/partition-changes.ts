@@ -22,8 +22,7 @@ class LeaderBalance {
   choose(topic: TopicImage, partition: number, candidates: readonly number[]): number {
     this.#cluster ??= this.#countLeaders(this.#image.topics.values());
     const inCluster = this.#cluster;
-    const inTopic = this.#topics.get(topic.topicId) ?? this.#countLeaders([topic]);
-    this.#topics.set(topic.topicId, inTopic);
+    const inTopic = this.#topics.getOrInsertComputed(topic.topicId, () => this.#countLeaders([topic]));
     const shardOf = shardsOfTopic(topic.topicId);
     const shardOn = (nodeId: number) => this.#shardOn(nodeId, shardOf, partition, topic.partitions[partition]);
     const leader = cheapest(candidates, [

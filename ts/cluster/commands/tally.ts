@@ -3,8 +3,7 @@ export class Tally {
   readonly #nodes = new Map<number, { total: number; readonly shards: number[] }>();
 
   add(nodeId: number, shard: number, count = 1): void {
-    const node = this.#nodes.get(nodeId) ?? { total: 0, shards: [] };
-    this.#nodes.set(nodeId, node);
+    const node = this.#nodes.getOrInsertComputed(nodeId, () => ({ total: 0, shards: [] }));
     node.total += count;
     node.shards[shard] = (node.shards[shard] ?? 0) + count;
   }

@@ -110,8 +110,7 @@ export class LongestLogElections {
       for (const run of election.partition.runs) {
         if (election.reports.some(({ nodeId, brokerEpoch }) => nodeId === run.nodeId && brokerEpoch === run.brokerEpoch))
           continue;
-        const ofNode = missing.get(run.nodeId) ?? { run, elections: new Map() };
-        missing.set(run.nodeId, ofNode);
+        const ofNode = missing.getOrInsertComputed(run.nodeId, () => ({ run, elections: new Map() }));
         ofNode.elections.set(key, election);
       }
     }

@@ -50,8 +50,7 @@ class Outbox {
   }
 
   add(number: number, assignment: ShardAssignment): void {
-    const queue = this.#queues.get(assignment.shard) ?? [];
-    this.#queues.set(assignment.shard, queue);
+    const queue = this.#queues.getOrInsert(assignment.shard, []);
     queue.push({ number, assignment });
     if (queue.length === 1) this.#send(number, assignment);
   }

@@ -26,8 +26,7 @@ class TypeIndex {
 
   add(entry: IndexedAcl): void {
     const { patternType, resourceName, principal } = entry.acl;
-    const ofPattern = this[patternType].get(resourceName) ?? new Map();
-    this[patternType].set(resourceName, ofPattern);
+    const ofPattern = this[patternType].getOrInsertComputed(resourceName, () => new Map());
     for (const sets of [ofPattern, this.byPrincipal]) sets.set(principal, (sets.get(principal) ?? new Set()).add(entry));
     if (patternType === 'prefixed') addToCount(this.prefixLengths, resourceName.length, 1);
     if (entry.host !== undefined) addToCount(this.hosts, entry.host, 1);

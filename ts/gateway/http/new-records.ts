@@ -71,10 +71,9 @@ export function assignPartitions(
   for (const [index, { record, partition }] of records.entries()) {
     const { key } = record;
     const target = partition ?? (key === null ? rotation % partitions : partitionOfKey(key, partitions));
-    const group = byPartition.get(target) ?? { indexes: [], records: [] };
+    const group = byPartition.getOrInsertComputed(target, () => ({ indexes: [], records: [] }));
     group.indexes.push(index);
     group.records.push(record);
-    byPartition.set(target, group);
   }
   return byPartition;
 }

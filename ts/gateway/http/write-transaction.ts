@@ -79,10 +79,9 @@ function parseWrite({ operations, recordsMax }: RouteContext, request: HttpReque
     if (typeof topic !== 'string') return failed(`record ${index}: a record must be an object with a topic`);
     const parsed = parseRecord(fields, operations.clock.wallMs());
     if (!parsed.ok) return failed(`record ${index}: ${parsed.error}`);
-    const group = topics.get(topic) ?? { records: [], indexes: [] };
+    const group = topics.getOrInsertComputed(topic, () => ({ records: [], indexes: [] }));
     group.records.push(parsed.value);
     group.indexes.push(index);
-    topics.set(topic, group);
   }
   return topics.size > topicsMax ? failed(`a request may write to at most ${topicsMax} topics`) : ok({ transactionalId, topics });
 }

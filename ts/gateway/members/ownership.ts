@@ -77,9 +77,8 @@ export class Ownership {
 function byTopic(topics: readonly TopicPartitions[]): ReadonlyMap<TopicId, ReadonlySet<number>> {
   const merged = new Map<TopicId, Set<number>>();
   for (const { topicId, partitions } of topics) {
-    const all = merged.get(topicId) ?? new Set();
+    const all = merged.getOrInsertComputed(topicId, () => new Set());
     for (const partition of partitions) all.add(partition);
-    merged.set(topicId, all);
   }
   return merged;
 }

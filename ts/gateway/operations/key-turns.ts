@@ -65,8 +65,7 @@ class TurnQueues {
   readonly #queues = new Map<string, { readonly turns: Turn[]; onEnd?: (() => void) | undefined }>();
 
   add(key: string, turn: Turn): void {
-    const queue = this.#queues.get(key) ?? { turns: [] };
-    this.#queues.set(key, queue);
+    const queue = this.#queues.getOrInsertComputed(key, () => ({ turns: [] }));
     if (queue.turns.push(turn) === 1) this.#startFirst(key);
   }
 

@@ -148,8 +148,7 @@ export class Shares {
       }
       const { route, leaderShard = route.shard } = found.value;
       const key = `${route.leader}/${leaderShard}`;
-      if (!byShard.has(key)) byShard.set(key, { host: this.hostOf(found.value), partitions: [] });
-      byShard.get(key)?.partitions.push(partition);
+      byShard.getOrInsertComputed(key, () => ({ host: this.hostOf(found.value), partitions: [] })).partitions.push(partition);
     }
     return [...byShard.values()];
   }

@@ -106,8 +106,7 @@ export class KeyReads {
     const { sender = '', principal } = queue ?? {};
     const { calls, route } = routed;
     const newQueue = () => new FairQueue(all.inFlightMax, waitingMax);
-    const queues = all.byShard.get(calls) ?? { visitors: newQueue(), others: newQueue() };
-    all.byShard.set(calls, queues);
+    const queues = all.byShard.getOrInsertComputed(calls, () => ({ visitors: newQueue(), others: newQueue() }));
     const call = inRequest((resolve: Done<T>) => this.#call(routed, start, queue, resolve));
     const finish = inRequest((result?: Result<T, Failure>) => done(result ?? failed(tooMany)));
     const run = (among: FairQueue) => among.run(sender, () => new Promise<Result<T, Failure>>(call)).then(finish);

@@ -110,11 +110,10 @@ export class ProxyClient implements RemoteRouting {
 
   #connectionTo(node: ClusterNode, shard: number): LeaderConnection {
     const key = `${node.nodeId}/${shard}`;
-    const connection =
-      this.#connections.get(key) ??
-      new LeaderConnection(node, shard, queueLimitsOf(this.#settings, this.#ports.cluster.view), this.#ports);
-    this.#connections.set(key, connection);
-    return connection;
+    return this.#connections.getOrInsertComputed(
+      key,
+      () => new LeaderConnection(node, shard, queueLimitsOf(this.#settings, this.#ports.cluster.view), this.#ports),
+    );
   }
 
   #takeStale(topicId: TopicId, endedConnections: ReadonlySet<LeaderConnection>): readonly RemotePartition[] {

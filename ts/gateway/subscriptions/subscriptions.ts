@@ -198,9 +198,7 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 
   #add(subscription: Subscription): void {
-    const ofTopic = this.#byTopic.get(subscription.name);
-    if (ofTopic === undefined) this.#byTopic.set(subscription.name, new Set([subscription]));
-    else ofTopic.add(subscription);
+    this.#byTopic.getOrInsertComputed(subscription.name, () => new Set()).add(subscription);
     this.#count += 1;
   }
 

@@ -92,8 +92,7 @@ export class MessageThrottle implements PushQuota {
     if (byteQuota === 'producer_byte_rate' || request === 'importBatches') this.quota.charge('producer_byte_rate', bytes.length);
     if (release === undefined) return 'start';
     if (throttle !== undefined) this.#ports.count.throttled(throttle.quota, throttle.delayMs);
-    const lane = this.#lanes.get(byteQuota) ?? { messages: [], cancel: undefined };
-    this.#lanes.set(byteQuota, lane);
+    const lane = this.#lanes.getOrInsertComputed(byteQuota, () => ({ messages: [], cancel: undefined }));
     lane.messages.push({
       requestId,
       release,

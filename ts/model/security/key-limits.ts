@@ -43,7 +43,5 @@ const keySets = new WeakMap<ScopeEntry, KeySet>();
 
 function keysOfEntry(entry: ScopeEntry): KeySet {
   const { keys = [], keyPrefixes = [] } = entry;
-  const set = keySets.get(entry) ?? keySetOf(keys.map(byteString), keyPrefixes.map(byteString));
-  keySets.set(entry, set);
-  return set;
+  return keySets.getOrInsertComputed(entry, () => keySetOf(keys.map(byteString), keyPrefixes.map(byteString)));
 }

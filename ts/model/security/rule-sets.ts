@@ -44,8 +44,7 @@ const parsed = new WeakMap<SecurityTables['visitors'], Map<string, { readonly te
 /** Returns the parsed set of that name. It is the same object for as long as the set is unchanged. */
 export function findRuleSet({ visitors }: SecurityTables, name: string): RuleSet | undefined {
   const text = visitors.get(name);
-  const known = parsed.get(visitors) ?? new Map();
-  parsed.set(visitors, known);
+  const known = parsed.getOrInsertComputed(visitors, () => new Map());
   if (text === undefined) known.delete(name);
   else if (known.get(name)?.text !== text) known.set(name, { text, set: JSON.parse(text) });
   return known.get(name)?.set;
@@ -271,8 +270,7 @@ export function fillRules(set: RuleSet, claims: Claims): FilledRules {
     // note.
     const join = (starts: readonly string[], ends: readonly string[]) =>
       starts.slice(0, Math.ceil((keysMax + 1) / ends.length)).flatMap((start) => ends.map((end) => start + separator + end));
-    if (!filled.has(template)) filled.set(template, rest.reduce(join, first));
-    return filled.get(template) ?? [];
+    return filled.getOrInsertComputed(template, () => rest.reduce(join, first));
   };
   const scope: ScopeEntry[] = [];
   const wanted: WantedKey[] = [];

@@ -117,9 +117,7 @@ class Mirrors implements MirrorService {
   }
 
   #runnerOf(mirror: Definition): MirrorRunner {
-    const runner = this.#runners.get(mirror.id) ?? new MirrorRunner(this.#ports, mirror);
-    this.#runners.set(mirror.id, runner);
-    return runner;
+    return this.#runners.getOrInsertComputed(mirror.id, () => new MirrorRunner(this.#ports, mirror));
   }
 
   #tick(): void {

@@ -122,8 +122,7 @@ export class MirrorStore {
   constructor(ports: StateTopicPorts) {
     this.#state = new StateTopic(ports, mirrorsTopic, (key, value) => {
       const prefix = key.slice(0, key.indexOf('/') + 1);
-      const entries = this.#byKind.get(prefix) ?? new Map<string, Entry>();
-      this.#byKind.set(prefix, entries);
+      const entries = this.#byKind.getOrInsertComputed(prefix, () => new Map<string, Entry>());
       if (value === undefined) entries.delete(key);
       else entries.set(key, value);
     });

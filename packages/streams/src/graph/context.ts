@@ -184,9 +184,7 @@ export class TaskContext {
   }
 
   open(definition: StoreDefinition): OpenStore {
-    const opened = this.#stores.get(definition) ?? this.#openStore(definition);
-    this.#stores.set(definition, opened);
-    return opened;
+    return this.#stores.getOrInsertComputed(definition, () => this.#openStore(definition));
   }
 
   openGlobal(definition: GlobalDefinition): (key: unknown) => unknown {

@@ -93,8 +93,7 @@ export class WatermarkTracker {
       sources.filter(read).every((source) => (report.offsets[source] ?? -1) >= (ends.get(source)?.get(partition) ?? 0)) &&
       // Watermarks start again with their tasks, so one from before a restart may never be reached.
       watermarked.every((source) => applied(source) >= Math.min(watermarks[source] ?? -1, current.watermarks[source] ?? -1));
-    const writer = this.#writers.get(partition) ?? { target: current, reachedTime: -1 };
-    this.#writers.set(partition, writer);
+    const writer = this.#writers.getOrInsertComputed(partition, () => ({ target: current, reachedTime: -1 }));
     for (const target of [writer.target, current].filter(hasReached)) {
       writer.reachedTime = Math.max(writer.reachedTime, target.time);
       writer.target = current;

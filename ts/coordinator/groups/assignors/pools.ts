@@ -51,8 +51,7 @@ interface Place {
 
 /** Groups the members that share a `topics` array, and lists for each topic the indexes of the groups that subscribe to it. */
 function* indexSubscriptions(members: readonly AssignorMember[]) {
-  const byArray = new Map<readonly TopicId[], AssignorMember[]>();
-  for (const member of members) appendTo(byArray, member.topics, member);
+  const byArray = Map.groupBy(members, ({ topics }) => topics);
   const subscriptionsOf = new Map<TopicId, number[]>();
   for (const [index, topics] of [...byArray.keys()].entries()) {
     for (const topicId of topics) appendTo(subscriptionsOf, topicId, index);

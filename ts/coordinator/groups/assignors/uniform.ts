@@ -46,8 +46,7 @@ function previousQuotas({ partitions, subscribers }: Pool, loads: Map<AssignorMe
   return mapStepwise(subscribers, ([member, indexes]) => {
     const previous = indexes.filter((index) => isTaken[index] === 0);
     for (const index of previous) isTaken[index] = 1;
-    const load = loads.get(member) ?? { count: 0 };
-    loads.set(member, load);
+    const load = loads.getOrInsertComputed(member, () => ({ count: 0 }));
     load.count += previous.length;
     return { member, load, previous, previousCount: previous.length, count: previous.length };
   });

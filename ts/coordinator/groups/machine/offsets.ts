@@ -46,8 +46,7 @@ export function commit(context: StepContext, requestId: RequestId, request: Comm
 function lastCommitsOf({ topics }: CommitRequest) {
   const last = new Map<string, { readonly topicId: TopicId | undefined; readonly partitions: Map<number, PartitionCommit> }>();
   for (const { topic, topicId, partitions } of topics) {
-    const ofTopic = last.get(topic) ?? { topicId, partitions: new Map() };
-    last.set(topic, ofTopic);
+    const ofTopic = last.getOrInsertComputed(topic, () => ({ topicId, partitions: new Map() }));
     for (const each of partitions) ofTopic.partitions.set(each.partition, each);
   }
   return last;

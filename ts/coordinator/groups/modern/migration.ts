@@ -103,8 +103,7 @@ function heldPartitionsOf(
   const byMember = new Map<string, Map<TopicId, Map<number, number>>>();
   for (const source of ['assigned', 'owned'] as const) {
     for (const member of members) {
-      const held = byMember.get(member.memberId) ?? new Map<TopicId, Map<number, number>>();
-      byMember.set(member.memberId, held);
+      const held = byMember.getOrInsertComputed(member.memberId, () => new Map<TopicId, Map<number, number>>());
       for (const { topicId, partitions } of withIds(cluster, member[source]))
         for (const partition of partitions.filter((each) => !holds(taken, topicId, each)))
           for (const into of [taken, held]) addPartition(into, topicId, partition, epoch);

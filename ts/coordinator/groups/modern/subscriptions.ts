@@ -28,9 +28,8 @@ export function subscriptionsOf(cluster: GroupCluster, modern: ModernState): rea
     const byView = new Map<string | undefined, AuthorizedSubscription & { readonly memberIds: Set<string> }>();
     for (const memberId of shared.memberIds) {
       const view = cluster.viewOf(modern.members.get(memberId)?.principal);
-      const part = byView.get(view?.key) ?? { ...shared, view, memberIds: new Set<string>() };
+      const part = byView.getOrInsertComputed(view?.key, () => ({ ...shared, view, memberIds: new Set<string>() }));
       part.memberIds.add(memberId);
-      byView.set(view?.key, part);
     }
     return [...byView.values()];
   });

@@ -27,9 +27,8 @@ function byPattern(acls: readonly Acl[]) {
   const patterns = new Map<string, Fields & { readonly acls: Fields[] }>();
   for (const fields of acls.map(aclFields)) {
     const key = `${fields.resourceType} ${fields.patternType} ${fields.resourceName}`;
-    const pattern = patterns.get(key) ?? { ...fields, acls: [] };
+    const pattern = patterns.getOrInsertComputed(key, () => ({ ...fields, acls: [] }));
     pattern.acls.push(fields);
-    patterns.set(key, pattern);
   }
   return [...patterns.values()];
 }

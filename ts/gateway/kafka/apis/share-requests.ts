@@ -57,9 +57,8 @@ export function partitionsIn({ topics }: ShareRequest) {
   for (const { topicId, partitions } of topics) {
     for (const { partitionIndex: partition, acknowledgementBatches } of partitions) {
       const key = partitionKeyOf({ topicId, partition });
-      const entry = all.get(key) ?? { topicId, partition, batches: [] };
+      const entry = all.getOrInsertComputed(key, () => ({ topicId, partition, batches: [] }));
       for (const batch of acknowledgementBatches) entry.batches.push(batch);
-      all.set(key, entry);
     }
   }
   return [...all.values()];
@@ -69,10 +68,7 @@ export function partitionsIn({ topics }: ShareRequest) {
 export function readDenials(context: RequestContext): (partition: SharedPartition) => Failure | undefined {
   if (!context.access.isEnforced) return () => undefined;
   const known = new Map<TopicId, Failure | undefined>();
-  return ({ topicId }) => {
-    if (!known.has(topicId)) known.set(topicId, topicDenial(context, actions.consume, { topicId }));
-    return known.get(topicId);
-  };
+  return ({ topicId }) => known.getOrInsertComputed(topicId, () => topicDenial(context, actions.consume, { topicId }));
 }
 
 /** Applies a request's acknowledgements, and returns the outcome of each partition that has any. */
@@ -133,9 +129,8 @@ export function byTopic<P extends { readonly errorCode: number; readonly acknowl
   for (const [key, response] of entries) {
     const route = view.topicById(key.topicId)?.partitions[key.partition];
     const hint = hints.hintFor(response.errorCode, route) ?? hints.hintFor(response.acknowledgeErrorCode ?? 0, route);
-    const partitions = topics.get(key.topicId) ?? new Map();
+    const partitions = topics.getOrInsertComputed(key.topicId, () => new Map());
     partitions.set(partitionKeyOf(key), { ...response, partitionIndex: key.partition, currentLeader: hint ?? noLeader });
-    topics.set(key.topicId, partitions);
   }
   const responses = Array.from(topics, ([topicId, partitions]) => ({ topicId, partitions: [...partitions.values()] }));
   return { responses, nodeEndpoints: hints.nodeEndpoints };

@@ -59,9 +59,7 @@ export function connectBuckets(
       const isOwn = url === own?.url && endpoint === own.endpoint;
       const tierSettings = backupSettingsOf({ url, region, endpoint }, isRequested && !isOwn ? access : ownAccess);
       const name = `${endpoint} ${url}`;
-      const tier = tiers.get(name) ?? new S3Client(tierSettings, options);
-      tiers.set(name, tier);
-      return tier;
+      return tiers.getOrInsertComputed(name, () => new S3Client(tierSettings, options));
     },
     close() {
       for (const client of [store, ...tiers.values()]) client.close();

@@ -61,9 +61,8 @@ export class DataKeySet {
     }
     const index = Math.floor(number / keysPerBlock);
     const bit = number % keysPerBlock;
-    const block = blocks.get(index) ?? new Uint8Array(keysPerBlock / 8);
+    const block = blocks.getOrInsertComputed(index, () => new Uint8Array(keysPerBlock / 8));
     block[bit >> 3] = (block[bit >> 3] ?? 0) | (1 << (bit & 7));
-    blocks.set(index, block);
   }
 
   has(key: string): boolean {

@@ -138,8 +138,7 @@ export class ClusterCopy {
     for (const topic of topics) {
       for (const log of topic.logs) {
         const leaderId = topic.leaderIds[log.partition] as number;
-        const assignments = byLeader.get(leaderId) ?? [];
-        byLeader.set(leaderId, assignments);
+        const assignments = byLeader.getOrInsert(leaderId, []);
         assignments.push({ topic, task: this.#taskFor(topic, log, cut) });
       }
     }
@@ -202,9 +201,7 @@ export class ClusterCopy {
   }
 
   #statesOf(topicId: string): CopyState[] {
-    const states = this.#states.get(topicId) ?? [];
-    this.#states.set(topicId, states);
-    return states;
+    return this.#states.getOrInsert(topicId, []);
   }
 
   #taskFor(topic: SourceTopic, log: PartitionUsage, cut: Cut | undefined): CopyTask {

@@ -96,8 +96,7 @@ export class ProtobufComparison {
       const oneof = oneofNameOf(reader, field);
       const old = written.get(field.number);
       if (oneof === undefined || old === undefined) continue;
-      const first = firstByOneof.get(oneof) ?? old;
-      firstByOneof.set(oneof, first);
+      const first = firstByOneof.getOrInsert(oneof, old);
       const wasInOneof = (oneofOf(first) ?? oneofOf(old)) !== undefined;
       if (first === old || (wasInOneof && oneofOf(first) === oneofOf(old))) continue;
       const rule = wasInOneof ? 'FIELD_MOVED_TO_EXISTING_ONEOF' : 'MULTIPLE_FIELDS_MOVED_TO_ONEOF';
