@@ -111,7 +111,6 @@ export interface StoreSpec {
 }
 
 export interface StoreQueries {
-  readonly isWindowed: boolean;
   /** The bytes from which `partitionForKey` finds the task that owns a key. */
   keyBytes(key: unknown): Uint8Array;
   /** Returns one partition's matching rows. Those of a store without windows are ordered by serialized key. */

@@ -9,10 +9,6 @@ export class SortedMap<Value> {
   /** No chunk is empty, and every key of a chunk is below every key of the next. */
   readonly #chunks: string[][] = [];
 
-  get size(): number {
-    return this.#values.size;
-  }
-
   get(key: string): Value | undefined {
     return this.#values.get(key);
   }

@@ -94,10 +94,6 @@ export class ControlLink {
     return this.#unanswered !== 'nothing' || this.#requests.count > 0;
   }
 
-  get isClosed(): boolean {
-    return this.#isClosed;
-  }
-
   sendRaftMessage(message: Uint8Array): void {
     this.#send(frameKinds.raft, message);
   }

@@ -38,10 +38,6 @@ export class BatchWriter {
     return this.#cursor.position;
   }
 
-  get maxTimestamp(): number {
-    return this.#maxTimestamp;
-  }
-
   append(
     timestamp: number,
     key: Uint8Array | null,

@@ -34,7 +34,6 @@ export function mergeRows(queries: StoreQueries, parts: readonly StoreRow[][], l
 
 export function keyValueQueries(keys: KeyCodec): StoreQueries {
   return {
-    isWindowed: false,
     keyBytes: (key) => keys.bytes(key),
     run: (store, query) => {
       const [from, to] = boundsOf(keys, query);
@@ -65,7 +64,6 @@ export const timelineQueries = windowQueries({
 
 function windowQueries(layout: WindowLayout): (keys: KeyCodec) => StoreQueries {
   return (keys) => ({
-    isWindowed: true,
     keyBytes: (key) => keys.bytes(key),
     run: (store, query) => {
       const { fromTime = 0, toTime = Infinity, limit = Infinity } = query;

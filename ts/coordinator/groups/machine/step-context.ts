@@ -98,8 +98,8 @@ export class StepContext implements Effects {
   }
 
   /** Restarts a member's session timeout, after a request from it or a response to it. */
-  renewSession(member: Member, timeoutMs = member.sessionTimeoutMs): void {
-    member.sessionDeadlineMs = this.deadline(timeoutMs);
+  renewSession(member: Member): void {
+    member.sessionDeadlineMs = this.deadline(member.sessionTimeoutMs);
   }
 
   timingOf(type: ModernGroupType): MemberTiming {

@@ -67,9 +67,8 @@ export class Sender {
     this.#scheduleFlush();
   }
 
-  /** Releases a frame's receive buffer and allows the connection's next frame. */
-  frameDone(connection: number, bufferId?: number): void {
-    if (bufferId !== undefined) this.#net.release(bufferId);
+  /** Allows the connection's next frame. */
+  frameDone(connection: number): void {
     this.#net.responded(connection);
     this.#scheduleFlush();
   }

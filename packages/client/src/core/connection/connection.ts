@@ -141,11 +141,6 @@ export class Connection {
     return this.#limits;
   }
 
-  /** Whether the node has been cut off from its cluster for a while, so that it may not know of the latest writes. */
-  get isNodeIsolated(): boolean {
-    return this.#watch?.isIsolated === true;
-  }
-
   /** Reports that an expected message is late. The connection pings at once, and checks the node if that gets no response. */
   suspect(): void {
     this.#watch?.suspect();

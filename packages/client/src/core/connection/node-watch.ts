@@ -49,12 +49,8 @@ const busyMs = 5_000;
 const silentMs = 800;
 /** The pause before the next check, if the node has passed one. */
 const recheckMs = 5_000;
-/** An isolation is reported only after this long, because every node is isolated for a moment when the controller dies. */
-const isolatedMsMin = 5_000;
 
 export class NodeWatch {
-  /** Whether the node has been isolated for at least `isolatedMsMin`. */
-  isIsolated = false;
   readonly #ports: NodeWatchPorts;
   readonly #welcome: Welcome;
   #lastMessageMs: number;
@@ -62,9 +58,8 @@ export class NodeWatch {
   #isSuspected = false;
   #isSilent = false;
   #isCutOff = false;
-  /** When the first of the consecutive reports arrived that the node is cut off, or that it is isolated. */
+  /** When the first of the consecutive reports arrived that the node is cut off. */
   #cutOffSinceMs: number | undefined;
-  #isolatedSinceMs: number | undefined;
   #cancelPing: (() => void) | undefined;
   /** The cancel functions of the timers that wait for a message after a ping. Empty once a message has arrived. */
   #waits: (() => void)[] = [];
@@ -93,13 +88,11 @@ export class NodeWatch {
   /** Handles the status that the node reports: first in its Welcome, which starts the watch, and then in each Pong. */
   onStatus(status: NodeStatus): void {
     const nowMs = this.#ports.clock.monotonicMs();
-    const [cutOffSinceMs, isolatedSinceMs] = [this.#cutOffSinceMs ?? nowMs, this.#isolatedSinceMs ?? nowMs];
+    const cutOffSinceMs = this.#cutOffSinceMs ?? nowMs;
     this.#cutOffSinceMs = isCutOff(status) ? cutOffSinceMs : undefined;
-    this.#isolatedSinceMs = status.isIsolated ? isolatedSinceMs : undefined;
     // Many ordinary failovers make a node report this briefly. A node with very many clients must not lose them all for that, so
     // the reports must last for a quarter of `paceMs`.
     this.#isCutOff = isCutOff(status) && nowMs - cutOffSinceMs >= this.#ports.paceMs() / 4;
-    this.isIsolated = status.isIsolated && nowMs - isolatedSinceMs >= isolatedMsMin;
     this.#schedulePing();
     this.#ports.onChange();
   }

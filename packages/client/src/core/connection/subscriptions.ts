@@ -47,10 +47,6 @@ export class Subscriptions {
     });
   }
 
-  get count(): number {
-    return this.#routes.size;
-  }
-
   /** Allocates a subscription id. Call `remove` once the subscription has ended on the node, or has failed to start. */
   add(topic: string, subscriber: Subscriber, needsTag: boolean): { readonly id: number; readonly isTagged: boolean } {
     do this.#lastId = (this.#lastId % subscriptionIdMax) + 1;

@@ -41,13 +41,11 @@ export interface Entry<Batch extends SentBatch> {
   readonly batch: Batch;
   readonly sequence: number | undefined;
   readonly identity: ProducerIdentity | undefined;
-  readonly attempts: number;
 }
 
 interface MutableEntry<Batch extends SentBatch> extends Entry<Batch> {
   sequence: number | undefined;
   identity: ProducerIdentity | undefined;
-  attempts: number;
   /** The batch's position among all batches that have been assigned a sequence. */
   ordinal: number;
   isInFlight: boolean;
@@ -143,7 +141,6 @@ export class PartitionSender<Batch extends SentBatch> {
       batch,
       sequence: undefined,
       identity: undefined,
-      attempts: 0,
       ordinal: 0,
       isInFlight: false,
       isMaybeStored: false,
@@ -167,7 +164,6 @@ export class PartitionSender<Batch extends SentBatch> {
     if (entry === undefined) return undefined;
     if (this.#settings.isIdempotent && entry.sequence === undefined) this.#assignSequence(entry);
     entry.isInFlight = true;
-    entry.attempts++;
     this.#inFlightCount++;
     return entry;
   }
