@@ -1,5 +1,5 @@
 import type { ExitReason } from '../model/exit-codes.js';
-import { type OptionTable, type OptionValues, parseArguments } from './options.js';
+import { type OptionTable, type ParsedArguments, parseArguments } from './options.js';
 import { UsageError } from './usage-error.js';
 
 /** A command's access to stdout, stderr and signals. */
@@ -70,10 +70,7 @@ interface Definition<T extends OptionTable> {
   run(invocation: Invocation<T>, terminal: Terminal, commands: readonly CommandEntry[]): Promise<ExitReason> | ExitReason;
 }
 
-export interface Invocation<T extends OptionTable> {
-  readonly options: OptionValues<T>;
-  readonly positionals: readonly string[];
-}
+export type Invocation<T extends OptionTable> = ParsedArguments<T>;
 
 export interface Command {
   readonly summary: string;

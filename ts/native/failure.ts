@@ -13,6 +13,12 @@ export function resultOf<T extends object | string | number>(value: T | Failure)
   return isFailure(value) ? failed(value) : ok(value);
 }
 
+/** For native calls that return an error message in place of their value. */
+export function orThrow<T>(result: T | string): T {
+  if (typeof result === 'string') throw new Error(result);
+  return result;
+}
+
 function isFailure(value: unknown): value is Failure {
   return typeof value === 'object' && value !== null && 'code' in value;
 }

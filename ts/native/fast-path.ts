@@ -1,5 +1,6 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { orThrow } from './failure.js';
 import type {
   BindingFastPath,
   BindingMessageRejection,
@@ -9,7 +10,6 @@ import type {
   TopicPolicy,
   VisitorRules,
 } from './generated/addon.js';
-import { wakeupOrThrow } from './wakeup.js';
 
 export type {
   BindingRejection as FastPathRejection,
@@ -152,6 +152,6 @@ export class FastPath {
 
   /** Calls back when an expired deadline or a message from another thread needs JavaScript. */
   watch(callback: () => void): readonly BindingWakeup[] {
-    return [wakeupOrThrow(this.binding.watch(callback)), wakeupOrThrow(this.binding.watchMailbox(callback))];
+    return [orThrow(this.binding.watch(callback)), orThrow(this.binding.watchMailbox(callback))];
   }
 }

@@ -6,7 +6,7 @@ import type { CompactionSettings, TopicSettings } from '../model/config/topic-se
 import type { Acks, AppendCondition } from '../model/ports.js';
 import { boundsAt, boundsWords, type StoreBounds } from '../model/read-bounds.js';
 import { StoreCleaning } from './cleaning.js';
-import { type Failure, resultOf } from './failure.js';
+import { type Failure, orThrow, resultOf } from './failure.js';
 import type {
   BindingDataDirectory,
   BindingDoorbell,
@@ -35,7 +35,6 @@ import { decodeFileRegion, decodeSlice, type FileRegion, type HotSlice, logSlice
 import { type TailCallback, TailReader, type TailRequest } from './tails.js';
 import type { StoreTiering } from './tiering.js';
 import { StoreTransactions } from './transactions.js';
-import { wakeupOrThrow } from './wakeup.js';
 
 export type { TopicSettings } from '../model/config/topic-settings.js';
 export type {
@@ -481,7 +480,7 @@ export class LogStore {
    * need no JavaScript are handled without it. For stores whose rings have doorbells.
    */
   watch(callback: () => void): BindingWakeup {
-    return wakeupOrThrow(this.binding.watch(callback));
+    return orThrow(this.binding.watch(callback));
   }
 
   counters(): StoreCounters {

@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ClientAuth } from '../model/config/tls-config.js';
-import { type Failure, resultOf } from './failure.js';
+import { type Failure, orThrow, resultOf } from './failure.js';
 import { FastPath } from './fast-path.js';
 import type {
   BindingConnectionLimiter,
@@ -33,7 +33,6 @@ import {
   slowPathStates,
 } from './net-abi.js';
 import { SendQueue } from './send-queue.js';
-import { wakeupOrThrow } from './wakeup.js';
 
 export type { Listener, NetCounters } from './generated/addon.js';
 export type { NetEvents } from './net-abi.js';
@@ -565,7 +564,7 @@ export class Net {
 
   /** Calls back on this thread when a tick is due, and keeps the event loop alive until closed. */
   watch(callback: () => void): BindingWakeup {
-    return wakeupOrThrow(this.#native.watch(callback));
+    return orThrow(this.#native.watch(callback));
   }
 
   counters(): NetCounters {

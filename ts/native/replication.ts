@@ -1,9 +1,9 @@
 import { assert } from '@millrace/common/assert';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { WhenFull } from '../model/replication.js';
+import { orThrow } from './failure.js';
 import type { BindingReplication, BindingStore, BindingWakeup, PeerShard, ReplicationCounters } from './generated/addon.js';
 import { loadAddon } from './load.js';
-import { wakeupOrThrow } from './wakeup.js';
 
 export type { PeerShard, ReplicationCounters, ReplicationNotice } from './generated/addon.js';
 
@@ -18,7 +18,7 @@ export class NativeReplication {
     const opened = loadAddon().openReplication(store, receiveSizeMax, silenceMs);
     assert(typeof opened !== 'string', () => `failed to start replication: ${opened}`);
     this.binding = opened;
-    this.#watches = [wakeupOrThrow(opened.watchLinks(onWake)), wakeupOrThrow(opened.watchTimer(onWake))];
+    this.#watches = [orThrow(opened.watchLinks(onWake)), orThrow(opened.watchTimer(onWake))];
   }
 
   /** Sets what a partition copies while the store's disk is full. */

@@ -1,3 +1,4 @@
+import { orThrow } from './failure.js';
 import type { BindingDoorbell, BindingRingWriter } from './generated/addon.js';
 import { loadAddon } from './load.js';
 
@@ -15,9 +16,4 @@ export function initialiseRing(
 /** The native producer of a ring. Keeps the memory alive, because native code holds only its address. */
 export function attachRingWriter(memory: Uint8Array, producer = 0, consumer?: BindingDoorbell): BindingRingWriter {
   return Object.assign(orThrow(loadAddon().attachRingWriter(memory, producer, consumer)), { memory });
-}
-
-export function orThrow<T>(result: T | string): T {
-  if (typeof result === 'string') throw new Error(result);
-  return result;
 }

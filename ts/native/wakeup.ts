@@ -1,3 +1,4 @@
+import { orThrow } from './failure.js';
 import type { BindingDoorbell, BindingWakeup } from './generated/addon.js';
 import { loadAddon } from './load.js';
 
@@ -22,15 +23,10 @@ export function openDoorbell(id: number): BindingDoorbell {
  * watcher.
  */
 export function watchDoorbell(doorbell: BindingDoorbell, callback: () => void): BindingWakeup {
-  return wakeupOrThrow(loadAddon().watchDoorbell(doorbell, callback));
+  return orThrow(loadAddon().watchDoorbell(doorbell, callback));
 }
 
 /** Like `watchDoorbell`, for the eventfd of an `Io`. The descriptor is duplicated, so its owner may close it first. */
 export function watchEvent(descriptor: number, callback: () => void): BindingWakeup {
-  return wakeupOrThrow(loadAddon().watchEvent(descriptor, callback));
-}
-
-export function wakeupOrThrow(wakeup: BindingWakeup | string): BindingWakeup {
-  if (typeof wakeup === 'string') throw new Error(wakeup);
-  return wakeup;
+  return orThrow(loadAddon().watchEvent(descriptor, callback));
 }

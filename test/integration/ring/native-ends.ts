@@ -1,7 +1,8 @@
 // The addon's calls for rings that only these tests use.
+
+import { orThrow } from '../../../ts/native/failure.js';
 import type { BindingDoorbell, BindingRingReader } from '../../../ts/native/generated/addon.js';
 import { loadAddon } from '../../../ts/native/load.js';
-import { orThrow } from '../../../ts/native/ring.js';
 import type { Doorbell } from '../../../ts/rpc/ring/wakeup.js';
 
 export const noDoorbell: Doorbell = { ring: () => undefined };

@@ -21,6 +21,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { tryReadText } from '../../native/system-files.js';
 import { array, count, object, parseJson, type TypeOf, text } from '../../rpc/schema.js';
 
 const listedDrive = object({ id: count, path: text, pathInFilesystem: text });
@@ -207,11 +208,7 @@ function unescapeSpaces(field: string): string {
   return field.replaceAll('\\040', ' ');
 }
 
+/** Containers often have no fstab, so a missing table counts as empty. */
 function read(file: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    // Containers often have no fstab.
-    return '';
-  }
+  return tryReadText(file) ?? '';
 }

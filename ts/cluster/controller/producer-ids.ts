@@ -1,13 +1,9 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { ProducerIds } from '../commands/allocate-producer-ids.js';
 
-export interface NewProducer {
-  readonly producerId: number;
-  readonly producerEpoch: number;
-}
-
-type Waiter = (result: Result<NewProducer, Failure>) => void;
+type Waiter = (result: Result<ProducerIdentity, Failure>) => void;
 
 /** Hands out producer IDs from this node's current block. IDs left when the node stops are never used. */
 export class ProducerIdBlock {
@@ -35,7 +31,7 @@ export class ProducerIdBlock {
     }
   }
 
-  #nextProducer(): Result<NewProducer, Failure> {
+  #nextProducer(): Result<ProducerIdentity, Failure> {
     const producerId = this.#next;
     this.#next += 1;
     return ok({ producerId, producerEpoch: 0 });

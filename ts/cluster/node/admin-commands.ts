@@ -4,6 +4,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import type { QuotaChange } from '@millrace/protocol/security/quotas';
 import type { NewTopic, QuorumDescription } from '../../model/cluster.js';
@@ -21,7 +22,7 @@ import type { NodeConfigChange } from '../commands/alter-node-configs.js';
 import { describeShards } from '../commands/move-to-shards.js';
 import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
-import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
+import { ProducerIdBlock } from '../controller/producer-ids.js';
 import type { QueuePorts } from '../controller/queue.js';
 import {
   type BodyOf,
@@ -192,7 +193,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     planRebalance: () => balancing.planRebalance(),
     describeRebalance: () => balancing.describeRebalance(),
     /** Allocates a producer ID that has never been used. */
-    allocateProducer: (): Outcome<NewProducer> =>
+    allocateProducer: (): Outcome<ProducerIdentity> =>
       new Promise((resolve) => (ports.isServing() ? producerIds.allocate(resolve) : resolve(failed(shuttingDown)))),
   };
 }

@@ -1,7 +1,8 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { expect, test } from 'vitest';
-import { idsMax, type ProducerIdentity, ProducerIds } from './producer-ids.js';
+import { idsMax, ProducerIds } from './producer-ids.js';
 
 type Allocated = Result<ProducerIdentity, Failure>;
 

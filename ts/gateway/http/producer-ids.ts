@@ -1,10 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-
-export interface ProducerIdentity {
-  readonly producerId: number;
-  readonly producerEpoch: number;
-}
 
 /** Each ID in use may take a place in every partition's producer state, which holds 16,384. */
 export const idsMax = 128;
