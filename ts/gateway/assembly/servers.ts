@@ -1,3 +1,6 @@
+// Constructors for the large parts of one gateway thread: share partitions, subscriptions, tables, the server for other nodes'
+// gateways, and the Kafka server. Each passes a part its dependencies and its share of the settings. ../gateway.ts calls them.
+
 import { createSharedTable, SharedTable } from '../../rpc/ring/shared-table.js';
 import { KafkaFastPath } from '../kafka/fast-path.js';
 import { KafkaServer } from '../kafka/server.js';
@@ -26,7 +29,10 @@ export interface ServerContext extends GatewayContext {
   readonly scheduler: RequestScheduler;
 }
 
-/** A key must stay in its leader's memory from an update's read to its write. */
+/**
+ * The least memory in which a shard remembers the latest offset of each key. A conditional update reads a key and then writes it,
+ * and the key must stay in that memory in between.
+ */
 const latestOffsetsSizeMin = 4096;
 
 /** Creates the share partitions of this thread's shard, and the writer of their dead letters. */

@@ -21,10 +21,11 @@ import { ResponseBatcher } from '../websocket/response-batcher.js';
 import type { ServerContext } from './servers.js';
 
 /**
- * A stopping thread lets `movingMax` clients move at once, so a crowd leaves as fast as the other nodes admit it. However slow
- * they are, the goodbyes take at most `msPerClient` each and `spreadMsMax` in all. The thread then serves the remaining clients
- * until none has left for `quietMs`, or longer in a crowd, but for at most `msMax` from the start. `quietMs` leaves time
- * for a lost SYN, or for a proxy that gives up on one node after a second.
+ * The pace of `handOver`, in which a stopping thread sends each client a Goodbye message that tells it to connect to another
+ * node. `movingMax` clients move at once, so they leave as fast as the other nodes admit them. If that is slow, Goodbyes are sent
+ * anyway, within `msPerClient` for each client and `spreadMsMax` in all: 1,000 clients all get theirs within 4 s. The thread then
+ * serves the remaining clients until none has left for `quietMs`, or longer if there were many, but for at most `msMax` from the
+ * start. `quietMs` leaves time for a lost SYN, or for a proxy that gives up on one node after a second.
  */
 const handover = { movingMax: 64, msPerClient: 4, spreadMsMax: 8_000, quietMs: 2_000, msMax: 11_000, pollMs: 10 };
 
@@ -120,7 +121,7 @@ export class WebClients {
     this.#reportStatus();
   }
 
-  /** Tells the fast path what its pongs say. */
+  /** Gives native code the node's current status, which it includes when it responds to a client's ping. */
   #reportStatus(): void {
     const { operations, ports } = this.#context;
     const { isIsolated, hasUnreachableLeader } = operations.leaders.reachability;

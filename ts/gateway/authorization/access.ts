@@ -1,3 +1,12 @@
+// What a request handler calls to check permissions. Each protocol creates one `Access` for each request.
+//
+// An *action* is an operation on a resource, such as reading a topic. A token may have a *scope*, which lists the actions that
+// its holder is limited to. A scope may also limit a topic to some keys, such as those with the prefix `user-7/`. A read with
+// such a token must go through `checkFiltered`, which turns the limit into a filter on the records.
+//
+// A *state topic* holds the current value of each key. A read that `isCurrentOnly` returns only those values, and no older
+// records. A token may allow only such reads.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type ByteString, firstOutside, intersectionOf, type KeySet, type RecordFilter } from '@millrace/protocol/record-filter';
@@ -68,8 +77,9 @@ export class Access {
   }
 
   /**
-   * Authorizes a read of `topic` that applies a filter. Returns the filter to apply, which is narrowed to the keys of a
-   * key-limited token if it names none itself, or with `narrows`.
+   * Authorizes a read of `topic` that applies a filter. Returns the filter to apply. If the token is limited to some keys, a
+   * filter without keys gets those of the token. A filter with other keys is denied, unless `narrows` is set, which drops those
+   * keys instead.
    */
   checkFiltered(
     topic: string,
@@ -89,7 +99,7 @@ export class Access {
     return failed(isPast ? { ...failure, message: `not authorized: ${describeHiddenPast(quoted(outside))}` } : failure);
   }
 
-  /** Checks a read again that is under way with a filter from `checkFiltered`, which can no longer be narrowed. */
+  /** Authorizes a running read again, because the ACLs may have changed. `filter` is the one that `checkFiltered` returned. */
   recheck(topic: string, filter: RecordFilter, isCurrentOnly = false): Failure | undefined {
     if (filter.keys === undefined) return this.check({ ...actions.consume(topic), isNamedByClient: true, isCurrentOnly });
     const allowed = this.checkFiltered(topic, filter, { isCurrentOnly });

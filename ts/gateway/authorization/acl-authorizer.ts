@@ -1,3 +1,9 @@
+// Decides whether a principal may perform an action, for all protocols of one thread. The rules are in evaluate.ts. This file
+// keeps their inputs current, words the denials, and tells running requests and subscriptions when they must check again.
+//
+// A token's *scope* lists the actions that its holder is limited to. A *state topic* holds the current value of each key, and a
+// scope may allow reading only those values. A `TopicView` is the set of topics that a principal may describe.
+
 import { hash } from 'node:crypto';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { ResourceType } from '@millrace/protocol/security/acl';

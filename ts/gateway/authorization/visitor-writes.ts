@@ -10,6 +10,9 @@
 //
 // The owner is the token's subject, or else the token itself. After such a token is renewed, the SDK asks for a new ID. Java's
 // producer never does, so on the Kafka port the scope takes the token's place.
+//
+// A *visitor* is the holder of a limited token, typically a web page. The node does not trust its records. The *author* headers,
+// which the node adds to each record, say which visitor wrote it.
 
 import { createHmac } from 'node:crypto';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -49,7 +52,10 @@ const foreignProducer: Failure = {
 /** A larger record would end every table and filtered subscription that selects it, including those of the backend. */
 const { recordSizeMax } = filterLimits;
 const headersMax = 64;
-/** The fast path gets the records of this much time in advance, but only from the upper half of the visitor's bucket. */
+/**
+ * Native code can accept a visitor's later batches by itself, for a number of records that is charged to the visitor's rate limit
+ * in advance. That number is `durationMs` of the rate. It is granted only if `keptFraction` of the token bucket remains.
+ */
 const prepaid = { durationMs: 500, keptFraction: 0.5 };
 
 const sign = (secret: string, text: string) =>

@@ -1,3 +1,5 @@
+// Parses and validates the JSON bodies of REST requests. Errors are returned as messages for the client.
+
 import { isObject } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpRequest } from './message.js';

@@ -1,7 +1,11 @@
-// Shares HTTP connections, or memory for bodies, among the clients of one thread.
+// Shares a limited resource among the HTTP clients of one thread: either connections, or memory for bodies.
 //
-// Users are refused when their part is full. Untrusted clients, which are visitors and clients that are not identified yet, are
-// never refused, because the next one may turn out to be a user. They replace each other instead.
+// A pool has two parts. One is for *users*, which have proved who they are. A user's reservation is refused when that part is
+// full. The other is for *untrusted* clients: those that are not identified yet, anonymous ones, and holders of limited tokens.
+// Their reservations are never refused, because the next one may turn out to be a user's. Older ones are evicted instead.
+//
+// Usage is added up by address, so that one address cannot take everything. Say the users' part has room for 100 connections. One
+// address can open 75. A second one can then open 18, which leaves 7 for others.
 
 import { addToCount } from '@millrace/common/collections';
 import { networkOf, siteOf } from '@millrace/protocol/security/host';
@@ -21,7 +25,7 @@ export interface Holder {
   evict(): void;
 }
 
-/** What the holders of one kind hold, in total and by address. */
+/** The reservations in one part of the pool, in total and by address. */
 class Holdings {
   size = 0;
   readonly sizes = new Map<string, number>();
@@ -93,7 +97,8 @@ export class ClientPool {
   }
 
   /**
-   * The oldest holder of the site that holds most. The newer half is spared, so that a user's burst has time to be identified.
+   * Chooses the client to evict: the oldest one from the address range (`siteOf`) that holds the most. The newer half is spared,
+   * so that a user's burst has time to be identified.
    */
   #victim(): Holder | undefined {
     const { entries, sizes, size: total } = this.#untrusted;

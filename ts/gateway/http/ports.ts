@@ -1,3 +1,9 @@
+// The interfaces through which HTTP handlers use code outside the gateway: the worker thread that decodes and searches records,
+// and the static files.
+//
+// A search merges partitions by *merge time*, which is the largest timestamp up to a record in its partition. The worker does one
+// *scan* at a time, which tests the batches of one read against the query.
+
 import type { Result } from '@millrace/common/result';
 import type { FoundRecord } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,7 @@
+// The REST routes for applications' records: produce to a topic, optionally with a condition on the key's latest record; read a
+// partition from an offset; and look up the latest record of a key. Each `Route` holds its handler and its OpenAPI description.
+// http.ts identifies the client and applies the route's `access` rule before it calls the handler.
+
 import { randomBytes } from 'node:crypto';
 import { concatBytes } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';

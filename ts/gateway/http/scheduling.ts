@@ -1,3 +1,12 @@
+// Limits what one HTTP request may cost. http.ts wraps every route's handler in two functions:
+//
+// - `withinQuotas` applies the client's byte and time quotas, and responds with 429 while the client is over one.
+// - `serveInTurn` runs the handler through the thread's `RequestScheduler`, which shares the thread fairly among clients. The
+//   scheduler limits a request's size in *elements*: the items of its JSON, plus one for every 256 bytes unless it carries
+//   records. They are counted before the body is parsed, because parsing cannot be interrupted.
+//
+// A *visitor* is the holder of a limited token, typically a web page.
+
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ByteQuota, ClientMeter } from '../quotas/client-meter.js';
 import { RequestQueue, tooManyElements } from '../requests/queue.js';
@@ -76,7 +85,10 @@ export function serveWhenScheduled(
   });
 }
 
-/** Larger bodies are not parsed before their quota has admitted them. */
+/**
+ * A route's `isFree` can exempt a request from the byte quota, depending on its body. A larger body than this is never exempt, so
+ * that it is not parsed before the quota has admitted it.
+ */
 const freeSizeMax = 16 << 10;
 
 /** The byte quota of a request to a route or an admin operation. */

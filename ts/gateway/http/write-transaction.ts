@@ -1,3 +1,6 @@
+// The REST route that writes records to several topics atomically. One request is a whole Kafka transaction: the node initializes
+// the transactional ID, produces the records, and then commits, or aborts if any batch has failed.
+
 import { isObject } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -14,7 +17,7 @@ import { arrayOf, integers, objectOf, type Route, type RouteContext, string } fr
 
 /** Bounds how long committed readers wait if this node dies during the request. */
 const timeoutMs = 60_000;
-/** Each of them may have to be created. */
+/** The most topics in one request. It is limited because each topic may have to be created. */
 const topicsMax = 100;
 
 /** A topic's records, with their indexes in the request. */

@@ -1,3 +1,7 @@
+// Takes one Kafka request from its frame to its handler in apis/. `decodeFrame` only parses it, so that the scheduler can measure
+// the request first. `dispatch` then checks the login, the version and the API's access rule, starts the handler, and encodes its
+// response. connection.ts calls both.
+
 import { isWithin } from '@millrace/protocol/kafka/api';
 import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';

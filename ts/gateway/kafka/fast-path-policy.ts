@@ -1,3 +1,8 @@
+// Native code serves most Produce and Fetch requests by itself, on the *fast path*, but it cannot read the cluster's metadata.
+// This file derives a *policy* for each topic, which holds what native code needs: where each partition is stored, its leader
+// epoch, and the topic's limits. fast-path.ts installs the policies. A request that no policy covers takes the *slow path*, in
+// TypeScript.
+
 import { isDeepStrictEqual } from 'node:util';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
@@ -29,7 +34,7 @@ export function hasSamePolicy(before: TopicRoute, after: TopicRoute, batchSizeMa
 export function rackPolicyOf(topic: TopicRoute, reads: FollowerReads): Pick<TopicPolicy, 'followed' | 'followerRacks'> {
   const racksOf = (route: PartitionRoute) => (route.handle < 0 ? [] : reads.followersOf(route).flatMap(({ rack }) => rack ?? []));
   const followed = topic.partitions.flatMap(({ shard, partition, leaderEpoch }) => {
-    // `servedRack` covers a node that is cut off.
+    // This ignores whether the node is cut off from the cluster. Native code learns that separately, through `servedRack`.
     return [shard, reads.findLocal(topic, partition, false)?.route.handle ?? -1, leaderEpoch];
   });
   return { followed, followerRacks: topic.partitions.map(racksOf) };

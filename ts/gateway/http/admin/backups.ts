@@ -1,3 +1,7 @@
+// Handlers of the admin API's backup and restore operations. Most pass the request on to the backup service, which runs on a
+// worker thread of this node, and record it in the audit log. A request has already passed its operation's access rule and
+// schemas.
+
 import { ok } from '@millrace/common/result';
 import {
   type BackupRequests,

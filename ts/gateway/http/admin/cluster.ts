@@ -1,3 +1,6 @@
+// Handlers of the admin API's operations on the cluster and its nodes: status, settings, leader elections, draining and removing
+// nodes, and scrubbing (verifying the stored data). A request has already passed its operation's access rule and schemas.
+
 import { failed, ok } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { type DepartureRequest, metadataVersions } from '../../../model/cluster.js';

@@ -1,3 +1,6 @@
+// The types and helpers that the handlers of the admin API share. An *admin operation* is declared once in packages/protocol,
+// with its access rule and schemas. Its one handler serves it over both REST (routes.ts) and WebSocket.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AdminCalls, AdminRequest, AdminResponse, PartitionResults } from '@millrace/protocol/admin/generated/api';
 import type { ReassignmentResult } from '@millrace/protocol/admin/reassignment';

@@ -1,3 +1,6 @@
+// Handlers of the admin API's operations that report the cluster's health and its history. The nodes collect the data. This file
+// removes the parts about topics and groups that the caller may not see.
+
 import { failed } from '@millrace/common/result';
 import type { HealthProblem } from '@millrace/protocol/admin/health';
 import type { ClusterHistory, History, HistoryEvent } from '@millrace/protocol/admin/history';
@@ -23,7 +26,7 @@ function visibleEvents(access: Access, events: readonly HistoryEvent[]): readonl
   });
 }
 
-/** Every node works for a request, so a sender gets one at a time. */
+/** Each of these requests makes every node work, so one client's requests run one at a time. */
 function describeHistory(request: HistoryRequest, { operations, access }: AdminContext) {
   return mapped(
     inLane('history', () => operations.nodeCommands.describeHistory(request)),

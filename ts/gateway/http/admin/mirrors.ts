@@ -1,3 +1,7 @@
+// Handlers of the admin API's operations on mirrors. A *mirror* continuously copies topics from another Kafka cluster into this
+// one. The mirror service does that work on a worker thread. These handlers call it, audit the changes, and hide what the caller
+// may not see.
+
 import { failed } from '@millrace/common/result';
 import {
   type CutOverObstacle,

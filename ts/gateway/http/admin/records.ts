@@ -1,3 +1,6 @@
+// Handlers of the admin API's operations that browse a topic: `listRows` pages through the latest record of each key (its *row*),
+// `searchRecords` finds the records that match a query, and `describeTopicVolume` counts records by time.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
@@ -54,7 +57,7 @@ export const recordHandlers = {
     const { tables, access, isAbandoned } = context;
     const filter = parseFilter({ keys: prefix ? { keys: [], prefixes: [Buffer.from(prefix)] } : undefined, headers: [] });
     if (!filter.ok) return filter;
-    // A token is a letter, so that it is never empty, and the last key.
+    // The page token is the letter `k` followed by the last key in base64url. The letter keeps it from being empty.
     const after = token && Buffer.from(token.slice(1), 'base64url').toString('latin1');
     const flow = new RequestFlow();
     const request = { topic, access, flow, isAbandoned, filter: filter.value, after, countMax, sizeMax: rowsSizeMax };

@@ -1,3 +1,6 @@
+// Handlers of the admin API's operations that move replicas: between nodes (reassignments and rebalancing), between the shards of
+// a node, and between its drives. A *shard* is a thread with its own store of partitions.
+
 import { failed } from '@millrace/common/result';
 import type { PartitionTarget } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';

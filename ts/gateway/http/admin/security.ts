@@ -1,3 +1,6 @@
+// Handlers of the admin API's operations on tokens, users, ACLs, quotas and visitor rules. A *visitor* is the holder of a limited
+// token, typically a web page. A *rule set* says what the holders of an issuer's tokens may do.
+
 import { failed, ok } from '@millrace/common/result';
 import type { AclFilter, NewAcl } from '@millrace/protocol/security/acl';
 import type { QuotaChange } from '@millrace/protocol/security/quotas';

@@ -1,3 +1,5 @@
+// Handlers of the admin API's operations that list, create, describe, change, trim and delete topics.
+
 import { failed, ok } from '@millrace/common/result';
 import { worstHealth } from '@millrace/protocol/admin/cluster-status';
 import type { AdminRequest, TopicSummary } from '@millrace/protocol/admin/generated/api';

@@ -1,3 +1,7 @@
+// Connects a REST request to the schema registry, which runs as a service on a worker thread. The classes here call the service,
+// check the client's permissions on subjects, and audit changes. The registry's routes use `RegistryCall`, and a search uses
+// `RegistryAccess` to load the schemas of records.
+
 import type { Result } from '@millrace/common/result';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { ReadOptions, RegistryFailure, RegistryMethods, SchemaKey, SubjectVersion } from '../../../model/schema-registry.js';

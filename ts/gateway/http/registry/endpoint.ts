@@ -1,3 +1,6 @@
+// Builds a `Route` from the short declaration of one endpoint of the schema registry's REST API, which is compatible with
+// Confluent's. The route encodes the handler's result, and turns a thrown `Rejection` into an error response.
+
 import type { Action } from '@millrace/protocol/security/actions';
 import { schemaTypes } from '../../../model/schema-registry.js';
 import type { HttpRequest } from '../message.js';

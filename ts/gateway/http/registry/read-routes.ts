@@ -1,3 +1,6 @@
+// The schema registry's REST routes that read schemas, subjects and versions, with the paths and responses of Confluent's
+// registry. Listings leave out the subjects that the client may not read.
+
 import { actions } from '@millrace/protocol/security/actions';
 import { schemaTypes } from '../../../model/schema-registry.js';
 import { arrayOf, integer, objectOf, string } from '../route.js';

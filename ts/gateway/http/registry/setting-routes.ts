@@ -1,3 +1,6 @@
+// The schema registry's REST routes for `/config` (compatibility rules) and `/mode` (such as read-only). Each exists for the
+// whole registry and for one subject.
+
 import { actions } from '@millrace/protocol/security/actions';
 import { compatibilityLevels, compatibilityPolicies, registryModes } from '../../../model/schema-registry.js';
 import { objectOf, type Route } from '../route.js';

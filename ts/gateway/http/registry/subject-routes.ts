@@ -1,3 +1,6 @@
+// The schema registry's REST routes that register, look up, check and delete the schemas of a subject. A *visitor* is the holder
+// of a limited token, typically a web page.
+
 import { actions } from '@millrace/protocol/security/actions';
 import type { SchemaRequest, VersionKey } from '../../../model/schema-registry.js';
 import { arrayOf, integer, objectOf, string } from '../route.js';

@@ -3,6 +3,10 @@
 //
 // Most records are never decoded. A prefilter looks through a batch's bytes for text that every match must contain, and
 // only the records in which it finds something are tested against the query.
+//
+// The result is a list of *stops*, at which the search can end a page and later resume: one before each match, and one at the end
+// of the scan. Each has a *merge time*, the largest timestamp up to it in the partition, by which search.ts merges the
+// partitions.
 
 import { concatBytes } from '@millrace/common/bytes';
 import type { Failure } from '@millrace/protocol/errors';

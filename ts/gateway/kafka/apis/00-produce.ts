@@ -1,3 +1,13 @@
+// The handler of Kafka's Produce API. It authorizes each topic, passes the batches to the produce operation that all protocols
+// share (../../operations/produce.ts), and converts the results to the error codes of the request's version.
+//
+// This is the *slow path*. Native code serves most Produce requests by itself, on the *fast path*. With security on, it does so
+// only for topics on which this handler has given the connection a *grant*. ../fast-path.ts also uses this file to build the
+// responses to requests that native code has rejected.
+//
+// When a batch of an idempotent producer is rejected with a retriable error, its sequence numbers have a *gap*. The connection's
+// `sequenceGuard` then rejects the producer's later batches until the missing one is sent again.
+
 import { failed, type Result } from '@millrace/common/result';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import { type Failure, prematureSequence } from '@millrace/protocol/errors';
@@ -185,7 +195,7 @@ function* planOf(
       const route = routeIn(view, topic.value, index);
       const check = sequenceCheck(index, batch, route?.leaderEpoch, leadershipCheck(operations.routing, topic.value, index));
       if (isLedElsewhere(view, route)) {
-        // The first call retires an earlier gap that this batch fills or has outlived.
+        // `rejection` is called for its side effect: it closes an earlier gap that this batch fills, or that has expired.
         check?.rejection();
         check?.onRejected(notLeader);
         return reject(notLeader);

@@ -1,3 +1,14 @@
+// The handler of Kafka's Fetch API, for the requests that native code does not serve by itself. A request takes four steps:
+//
+// 1. Its fetch session (KIP-227) expands it to the full list of partitions.
+// 2. `planOf` authorizes each topic, and decides for each partition whether to read it here, redirect the consumer to another
+//    replica (KIP-392), or report an error.
+// 3. The fetch operation that all protocols share (../../operations/fetch.ts) reads the partitions, and waits for data.
+// 4. Permissions and leadership are checked again, because they may have changed during the wait, and the response is built.
+//
+// With security on, the handler also gives the connection a *grant* on each readable topic, which lets native code serve its
+// later fetches.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,7 @@
+// The handler of Kafka's ListOffsets API, which finds the offset for a timestamp or for a boundary of the log. A result that
+// depends on the log's end is given only after this node has confirmed that it still leads the partition. A deposed leader would
+// report an old end, and a consumer would reset its position to it.
+
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
