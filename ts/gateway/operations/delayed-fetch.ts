@@ -1,3 +1,15 @@
+// One fetch of many partitions, which waits until enough data is available, like Kafka's class of the same name. fetch.ts creates
+// one for each request.
+//
+// An *entry* is one partition of the request. A *pass* tries to build the whole response, and consists of *rounds* of concurrent
+// reads. Say a response may have 4 MiB, and each of ten entries 1 MiB. The first round reads four entries. If they return 2 MiB
+// together, the second round reads two more, and so on until the response is full or every entry is read.
+//
+// If a pass finds less than `sizeMin`, it releases its batches and the fetch waits. A *tail* is a shard's notification that a
+// partition has new committed batches. The fetch adds up their sizes, and starts another pass once there is enough.
+//
+// A *borrowed* fetch has one entry, and a caller that copies the batches at once. It needs no fetch memory.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';

@@ -1,3 +1,6 @@
+// Resets a group's offsets for the admin API: to the earliest or latest offset, to a time or an offset, or by a shift. It works
+// for consumer groups and share groups. Every new offset is clamped to the partition's log.
+
 import { failed, ok } from '@millrace/common/result';
 import type {
   GroupReset,

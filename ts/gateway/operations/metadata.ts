@@ -1,3 +1,5 @@
+// Two reads of the cluster's metadata: `findTopics` for the WebSocket metadata request, and `describeCluster` for the admin API.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,19 @@
+// Stores batches for all protocols, unless native code has handled the request by itself. An *entry* is one batch for one
+// partition. Each entry passes through these steps, and most skip several of them:
+//
+// 1. Wait for the topic to be created, and for the partition to have a reachable leader.
+// 2. Validate the size, and the topic's rules for records.
+// 3. Check the schema IDs with the schema registry.
+// 4. Recompress with the topic's codec.
+// 5. Verify the transaction with its coordinator (verifier.ts).
+// 6. Send it to the partition's *shard*, the thread that stores it, through a *ring* in shared memory or a link to another node.
+//
+// A step that waits keeps a copy of the batch and a cancel handle. A timeout can therefore tell a batch that was never sent,
+// which is safe to retry, from one that may have been stored.
+//
+// An *import* is a write whose batches keep their offsets, such as that of a mirror or a restore. A *visitor* is the holder of a
+// limited token, typically a web page.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,6 @@
+// Starts partition reassignments, and reports the progress of those that are running. The controller carries them out. The Kafka
+// handlers and the admin API call this.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import {
   addingReplicas,

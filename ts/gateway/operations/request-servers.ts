@@ -1,3 +1,7 @@
+// Supports the SDK's request-reply calls (docs/internals/calls.md), in which a *caller* writes a request to a topic, and a
+// *server* reads it as a member of a consumer group. A caller asks whether the topic has a server, so that it can fail early
+// instead of waiting for its timeout.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { isIsolated } from '../../model/cluster-health.js';
@@ -6,7 +10,7 @@ import type { Deadlines } from '../requests/deadlines.js';
 import { onWholeGroup } from '../requests/queue.js';
 import type { GroupRouting } from './group-routing.js';
 
-/** A caller asks for a second before it gives up, so it outlasts a cached absence. */
+/** How long a result is cached. A caller keeps asking for one second before it gives up, so `unserved` must be shorter. */
 const cacheMs = { served: 2_000, unserved: 200 };
 
 /**

@@ -1,3 +1,11 @@
+// The checks that produce.ts applies to a batch because of its topic's configs.
+//
+// First, the partition must accept this kind of write. A read-only topic accepts only *imports*, whose batches keep their
+// offsets, as in a mirror or a restore. Any other topic accepts only producers' batches.
+//
+// Second, the records must have valid keys and timestamps. A *state topic*, which holds the current value of each key, also needs
+// each key to be in the partition that its hash selects.
+
 import { clockSkewMsMax, expiryTimeOf } from '@millrace/common/clock';
 import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -98,8 +106,9 @@ export class RecordErrorBudget {
 }
 
 /**
- * A node whose time is not confirmed may be the one that is wrong, and would then reject every correct record for good. A node that
- * still ignores a jump of its system clock would reject its own timestamps, and drop the jobs that are due.
+ * Turns the limits on timestamps off, while this node cannot trust its clock. If other nodes have not confirmed its time, it may
+ * be wrong, and the node would reject every correct record. Just after a jump of the system clock, the node would reject its own
+ * timestamps, and so drop the scheduled jobs that are due.
  */
 const anyTimestamp = { timestampBeforeMaxMs: Number.POSITIVE_INFINITY, timestampAfterMaxMs: Number.POSITIVE_INFINITY };
 

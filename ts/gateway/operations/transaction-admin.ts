@@ -64,8 +64,9 @@ async function withPartitions(ports: Ports, listed: ListedTransaction): Outcome<
 }
 
 /**
- * A part that was open before the coordinators were asked, and that none of them tracked, may simply have ended in between. It is
- * hanging only if it is still open afterwards.
+ * Finds the hanging transactions. A *part* is a transaction that is open in one partition. A part that was open before the
+ * coordinators were asked, and that none of them tracked, may simply have ended in between. It is hanging only if it is still
+ * open afterwards.
  */
 async function classify(
   ports: Ports,

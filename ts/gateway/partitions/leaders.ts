@@ -1,3 +1,14 @@
+// Gets a WebSocket or REST request to a partition's leader, and protects it from out-of-date metadata.
+//
+// The *view* is this gateway's copy of the cluster's metadata, and it can lag. A *sync* asks the controller, and completes once
+// the view has every change that was committed before the sync began. Syncs are numbered, so that many requests can share one.
+//
+// Say a consumer has read up to offset 120 from a new leader. It reconnects to the old leader, whose log ends at 100 and whose
+// view still names it as the leader. Reporting a truncation would be wrong. So the request notes `syncMark`, say 7, and gets a
+// retriable error from `viewCheck` until sync 8 or a later one has succeeded. By then the view names the new leader.
+//
+// A *visitor* is the holder of a limited token, typically a web page.
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -63,7 +74,7 @@ export const unconfirmed: Failure = {
 };
 /** How long `syncView` waits. A metadata sync normally takes one round trip. */
 const syncWaitMs = 1000;
-/** On average, visitors ask the leaders at most once per interval on each thread. */
+/** The pace of `inRound`. After a burst of `burstMs / intervalMs` requests, a thread starts one round per `intervalMs`. */
 const round = { intervalMs: 50, burstMs: 5000 };
 
 /**

@@ -1,3 +1,9 @@
+// The calls that a gateway makes to the leader of a partition apart from reads and appends: to coordinators, to share partitions,
+// and about single keys. `callRemote` sends one to another node (../proxy/). `ShardHost` is the interface for a leader on another
+// thread of this node.
+//
+// A *turn* is a short period in which one client updates a key while other updates of that key wait.
+
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -15,7 +21,9 @@ export interface EndsQuery {
   readonly topicId: TopicId;
   /** If absent, the query is for all partitions that the node leads. */
   readonly partition?: number | undefined;
-  /** The asking node gives it, because the two may learn of a change at different times. */
+  /**
+   * The topic's time to live for keys. The asking node sends it, because the two nodes may learn of a change at different times.
+   */
   readonly keyTtlMs?: number | undefined;
   readonly isMirror?: boolean | undefined;
 }

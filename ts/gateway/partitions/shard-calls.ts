@@ -1,3 +1,10 @@
+// A *shard* is a thread that stores some of a node's partitions, each of which it identifies by an integer *handle*. A gateway
+// calls it through a `ShardPort`, which refuses a call when its *ring*, a queue in shared memory, is full. `ShardCalls` hides
+// that from the rest of the gateway: it queues the refused calls, and sends them in order once there is room. A shard of another
+// node has the same port, which is full when its connection has too much in flight.
+//
+// A *visitor* is the holder of a limited token, typically a web page.
+
 import { StorageFault } from '@millrace/common/assert';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,13 @@
+// Turns the place where a WebSocket or REST consumer wants to start into an offset: the beginning, the end, an offset, a time, or
+// a *position* that it saved earlier.
+//
+// A position may no longer be in the log. The result then has a `Divergence`, which says why and where the consumer continues:
+// retention has removed the records, the topic was recreated, or the log was truncated. Truncation is detected with leader
+// epochs, as in KIP-320. Say a consumer has read up to offset 120 in epoch 4. After an unclean election, epoch 4 ends at offset
+// 100 in the new leader's log. The consumer is told `truncated`, and continues at 100.
+//
+// The *view* is this gateway's copy of the cluster's metadata. It can lag, so it is checked before a position is declared lost.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';

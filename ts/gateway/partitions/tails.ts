@@ -1,3 +1,10 @@
+// Tells waiting fetches and subscriptions when a partition has new records. A *watch* asks the partition's shard, the thread that
+// stores it, for notifications. Each notification is a *tail*: the new offsets, and often the new batches. A *follower* here is a
+// listener on a watch, and not a replica.
+//
+// The gateway calls `sweep` about once a second. A consumer that polls leaves its watch between two fetches, so `pause` keeps the
+// watch open for two more sweeps instead of closing and reopening it each time.
+
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';

@@ -1,5 +1,8 @@
-// How a gateway divides its memory between proxy connections. Each has a fixed share, so a stalled node blocks no other, and
-// the shares of all connections to a shard leave half of its queue to this node's own clients.
+// How a gateway divides its memory between *proxy connections*, on which the gateway threads of one node call the partitions that
+// another node leads. Each connection has a fixed share, so a stalled node blocks no other.
+//
+// The leader gives each connection a *window*: the calls and bytes that it may have in flight. The windows of all connections to
+// a shard leave half of its queue to this node's own clients. Calls that do not fit in the window queue at the sender.
 
 import type { ClusterView } from '../../model/ports.js';
 import type { CallLimits } from '../partitions/call-queue.js';
@@ -13,7 +16,8 @@ const dialedMax = 4;
 
 /**
  * The thread through which a gateway reaches a shard of another node. That node's shards form ranges, and each gateway uses one
- * thread of each range. A drive's shards are consecutive too, so a slow drive fills the windows of few connections.
+ * thread of each range. With 16 shards the ranges are 0-3, 4-7, 8-11 and 12-15, and gateway 1 dials threads 1, 5, 9 and 13. A
+ * drive's shards are consecutive too, so a slow drive fills the windows of few connections.
  */
 export function servingThread(gateway: number, shard: number, shardsCount: number): number {
   const range = Math.floor((shard * dialedMax) / shardsCount);

@@ -1,3 +1,6 @@
+// The framing and the heartbeats of a *proxy connection*, on which a gateway thread calls the partitions that another node leads.
+// Both ends use a `Channel`. protocol.ts describes the messages.
+
 import type { Clock } from '@millrace/common/clock';
 import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { CopyInto, DebugLog } from '../../model/ports.js';

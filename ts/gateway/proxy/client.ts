@@ -1,3 +1,9 @@
+// The calling side of the proxy. A WebSocket or REST client may connect to any node, so its gateway must reach partitions that
+// other nodes lead. `find` makes such a partition look like a local one, with an integer *handle* and an object for calls.
+//
+// A handle stands for one partition in one leader epoch. When the *view*, this gateway's copy of the cluster's metadata, shows
+// another leader or epoch, the handle's calls fail, and the next `find` makes a new handle.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';

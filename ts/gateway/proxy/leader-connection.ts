@@ -1,3 +1,11 @@
+// Keeps up one *proxy connection*, on which this gateway calls partitions that another node leads. remote-shard.ts tracks the
+// calls themselves, and client.ts owns the connections.
+//
+//   down ──a request needs it──► connecting ──the leader sends its window──► up ──lost, or idle for 60 s──► down
+//
+// The *window* is the number of calls and bytes that may be in flight. After a failure, the next dial waits for 20 ms, and that
+// doubles up to 1 s. `closed` is final: the other node was fenced or has restarted, or this one is stopping.
+
 import { stackOfContained } from '@millrace/common/assert';
 import type { ClusterNode } from '../../model/cluster.js';
 import type { ClusterWatch } from '../../model/ports.js';

@@ -1,3 +1,10 @@
+// Sends the batches of this gateway's clients to a leader on another node. They travel on a *replication link*, the native
+// connection between two shards that also carries replication. All other calls use the *proxy connection* (leader-connection.ts),
+// which also supplies the *window*: the batches and bytes that may be in flight.
+//
+// remote-shard.ts calls `append`. The result `full` means that the window is used up or the link is still being dialled. The
+// caller then keeps the batch, and offers it again on `retryWaiting`.
+
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Appended } from '../../model/ports.js';

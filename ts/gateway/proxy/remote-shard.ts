@@ -1,3 +1,11 @@
+// Lets the gateway call a partition on another node through the same interface as a local one. Each call becomes a message on a
+// *proxy connection* (protocol.ts), and is matched with its response by ID.
+//
+// - A *target* is a partition in one leader epoch. Callers name it by an integer *handle*, which client.ts assigns.
+// - The *window* is the number of calls and bytes that the leader allows in flight. A call beyond it returns `full`, and the
+//   caller tries again after `onSpace`.
+// - A *watch* is a call that stays open. The leader sends a *tail* on it whenever the partition's offsets advance.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';

@@ -1,3 +1,10 @@
+// Serves the calls that one gateway thread of another node makes for its WebSocket and REST clients, on partitions that this node
+// leads. protocol.ts describes the messages, and server.ts creates one instance for each connection.
+//
+// This end first sends a *window*: the calls and bytes that the gateway may have in flight. The window cannot bound every
+// response, so a call for records or for a coordinator's state fails with a retriable error while too much is unsent. A *watch*
+// is a call that stays open, and reports a partition's new offsets (served-watches.ts).
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { filterLimits } from '@millrace/protocol/record-filter';

@@ -1,3 +1,7 @@
+// The leader's side of *watches*, by which a gateway of another node learns of new records for its subscribers and waiting
+// fetches. Whenever a watched partition's offsets advance, the leader sends a *tail*: a message with the new offsets, and if
+// possible the new batches. served-gateway.ts has one instance for each connection.
+
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { partitionIdKey } from '@millrace/protocol/ids';

@@ -1,3 +1,7 @@
+// The SDK calls a share group (KIP-932) a *queue*. The gateway keeps the group membership on behalf of its WebSocket client, in a
+// `QueueMember`. This file holds the members of one connection, and removes one when its client leaves, disconnects, stops
+// sending heartbeats or loses its permission. ../websocket/messages/queues.ts calls it.
+
 import { failed } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { SharedPartition, ShareMember } from '../../model/groups/share-records.js';

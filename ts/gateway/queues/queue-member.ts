@@ -1,3 +1,10 @@
+// Acts as a member of a share group (KIP-932), which the SDK calls a *queue*, on behalf of a WebSocket client. The client only
+// asks for records and acknowledges them. This code joins the group, sends the heartbeats, and follows the assignment.
+//
+// To *adopt* an assignment is to give the group a start offset in each new partition that lacks one, and then to fetch from those
+// partitions. A member also fetches from up to 64 partitions that are assigned to others. That is safe because each record is
+// locked by the partition's leader, whatever the assignment is.
+
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';

@@ -1,3 +1,10 @@
+// Measures one client against Kafka's rate quotas. Each quota is a token bucket that can go into *debt*: work is charged even if
+// the tokens have run out, and the client then waits until its rate has paid for it. At 1 MB/s, a client that is 2 MB in debt
+// waits for 2 s. quota-enforcer.ts chooses the buckets.
+//
+// A *visitor* is the holder of a limited token, typically a web page. Its time quota is small, so it may also draw on *spare
+// time*, a bucket that all visitors of the node share.
+
 import type { QuotaName } from '@millrace/protocol/security/quotas';
 import type { TokenBucket } from './token-bucket.js';
 
@@ -41,7 +48,10 @@ export class ClientMeter {
     this.visitor = visitor;
   }
 
-  /** Charges time to `request_percentage`. A visitor keeps half of its own for when there is none to spare. */
+  /**
+   * Charges time to `request_percentage`. A visitor uses its own bucket while that stays half full, then the spare time, and only
+   * then the rest of its own. There is no spare time while the thread `isCrowded` with waiting clients.
+   */
   chargeTime(durationMs: number, isCrowded = false): void {
     const own = this.buckets.request_percentage;
     const spare = isCrowded ? undefined : this.visitor?.spareTime;

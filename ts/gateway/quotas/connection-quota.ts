@@ -1,3 +1,11 @@
+// Enforces byte quotas on a connection whose requests are mostly served by native code, on the *fast path*, which cannot see the
+// quota's token buckets.
+//
+// The connection gets an *allowance*: bytes that are charged to the bucket in advance, and that native code may then move. With a
+// quota of 4 MB/s, an allowance is 1 MB. When it is used up, the next request goes to TypeScript, on the *slow path*. That calls
+// `charge`, which refunds what is left of the old allowance, charges the request, and grants a new allowance if the bucket can
+// spare one.
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ByteQuota, ClientMeter } from './client-meter.js';

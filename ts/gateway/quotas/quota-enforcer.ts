@@ -1,3 +1,11 @@
+// Works out which quotas apply to a client, and returns the token buckets and the connection counter that enforce them. The
+// protocols do the charging and the throttling. The state is in tables that all threads of the node share, under names that are
+// derived from the quota, so clients with the same quota use the same bucket on any thread.
+//
+// A quota that an administrator has set, as in Kafka, replaces the node's default. A *visitor*, the holder of a limited token
+// such as a web page, also has the limits in its token. The token's *issuer* is the user that made it, and its *subject* names
+// the end user, if it has one.
+
 import type { Clock } from '@millrace/common/clock';
 import { networkOf } from '@millrace/protocol/security/host';
 import { anonymousName, type Principal, visitorPrefix } from '@millrace/protocol/security/principal';
@@ -61,9 +69,15 @@ const visitorQuotas = [
 const spareTimeShape = { perSecond: 250, burstMs: 10_000, debtMsMax: 0 };
 /** Milliseconds for which a visitor holds turns to update keys: 2 s at once, and a tenth of the time in the long run. */
 const turnTimeShape = { perSecond: 100, burstMs: 20_000, debtMsMax: 60_000 };
-/** Undelayed messages per second, for each percent of a visitor's `request_percentage`. */
+/**
+ * Limits the messages that no quota can delay, such as pings: so many per second, for each percent of a visitor's
+ * `request_percentage`.
+ */
 const messagesPerPercent = 100;
-/** A debt of one second, as Kafka allows, would be only 10 ms of a visitor's work. */
+/**
+ * The longest that a visitor is throttled for the time that it has used. Kafka's limit is one second, which at a quota of 1%
+ * would pay for only 10 ms of work.
+ */
 const visitorDebtMsMax = 10_000;
 
 /** Pages may share a token that has no subject, so each address that uses it counts as one visitor. */
@@ -72,8 +86,8 @@ export function visitorNameOf({ subject, tokenId, host }: Principal): string {
 }
 
 /**
- * A visitor has quotas of its own, which are at most as large as its issuer's. Only a token with a subject needs a permission, so
- * the others share the quotas that were set for their issuer, which could otherwise multiply them.
+ * A visitor has quotas of its own, which are at most as large as its issuer's. Tokens without a subject instead share any quota
+ * that was set for their issuer. Issuing them needs no permission, so a user could otherwise multiply its quota by issuing many.
  */
 function ofVisitor(ofUser: AppliedQuotas, user: string, principal: Principal): AppliedQuotas {
   const quotas = { ...ofUser };
@@ -154,7 +168,7 @@ export class QuotaEnforcer {
     return new TokenBucket(this.#buckets, name, turnTimeShape, this.#ports.clock);
   }
 
-  /** A quota that an administrator has set is never exceeded. */
+  /** `mayExceed` gives the visitor the node's spare time. It is false if an administrator has set its `request_percentage`. */
   #visitorBucketsOf(principal: Principal, mayExceed: boolean): VisitorBuckets {
     const perSecond = messagesPerPercent * (principal.visitor?.requestPercentage ?? defaultVisitorLimits.requestPercentage);
     const name = `messages of ${principal.name}\n${visitorNameOf(principal)}`;

@@ -1,3 +1,18 @@
+// Runs one connection's requests in order, and attributes their cost to its client. scheduler.ts decides which client runs next.
+//
+// - A *sender* is the key under which connections share limits, usually their user (`senderOf`).
+// - A *turn* is one iteration of the event loop. A request that has used up its time continues in a later one.
+// - An *element* is the unit of a request's size: one list item, or 256 bytes that are not records.
+// - A *lane* is a name under which one sender's expensive operations run one at a time.
+// - A *visitor* is the holder of a limited token, typically a web page.
+//
+// A request is first decoded with a limit of 1,000 elements, and most fit. A larger one is decoded again with its sender's own
+// limit, and waits if that sender is over its quota.
+//
+// While a request's code runs, the module variable `running` names its queue. That is how code deep inside an operation charges
+// time or yields, without a parameter for it. The variable is not set in a later callback, so operations wrap their callbacks in
+// `inRequest`.
+
 import { failed, type Result } from '@millrace/common/result';
 import { advance, isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';

@@ -3,6 +3,9 @@
 // - A user may have half of its pool. If the pool is full, the reservation fails.
 // - A visitor may have a sixteenth. If the pool is full, the largest holder loses its connections, provided that it has more than
 //   `protectedSize` and more than twice as much as the visitor that asks. Equal visitors therefore never replace each other.
+//
+// A *user* here is any client other than a *visitor*, the holder of a limited token such as a web page. Memory is counted by
+// *sender*, which is all connections of one user or one visitor. scheduler.ts creates the budgets.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

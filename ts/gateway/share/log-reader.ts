@@ -1,3 +1,7 @@
+// The read step of a share group's fetch (KIP-932). It reads batches from the log at the first available offset, locks their
+// records for the member in the *window*, which tracks the unfinished records (window.ts), and returns a copy of the batches that
+// have a locked record. Offsets that compaction or retention has removed are skipped. share-partition.ts calls it.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';

@@ -1,3 +1,7 @@
+// Makes skipped records visible to operators, with log lines and with totals by group and topic. A record is *skipped* if it was
+// deleted before it was read, or if a share group gave up on it and has no dead-letter topic. A *queue* is the SDK's name for a
+// share group.
+
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { DebugLog } from '../../model/ports.js';

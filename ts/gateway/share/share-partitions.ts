@@ -1,3 +1,10 @@
+// The entry point for all share group calls (KIP-932) on the partitions that this thread's shard leads. A *share partition* is
+// one partition as consumed by one group (share-partition.ts). This file opens them on demand, routes each call to them, and
+// bounds their memory.
+//
+// A member's long poll consists of two calls (../operations/share-fetch.ts). `acquire` locks and returns the records that are
+// available now. `wait` locks nothing, and responds once another `acquire` is worthwhile.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { isEndOfStep, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';

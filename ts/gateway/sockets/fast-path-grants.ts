@@ -1,3 +1,10 @@
+// Lets native code serve produce and fetch requests by itself, on the *fast path*, although only TypeScript can evaluate ACLs. A
+// connection's first request for a topic goes to TypeScript, on the *slow path*. If it is allowed, the handler gives the
+// connection a *grant*: the permission to read or write that topic on the fast path.
+//
+// A *visitor* is the holder of a limited token, typically a web page. Its grant to write also has rules for the records, and is
+// for a limited number of them.
+
 import { actions } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { TopicRoute, VisitorRules } from '../../model/ports.js';
