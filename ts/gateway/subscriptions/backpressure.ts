@@ -1,12 +1,17 @@
+// Back-pressure for WebSocket connections: bounds how much sent data can remain buffered in this process. Each connection is
+// charged for what may be in its send buffer, which is the size last observed there plus the grant for its read. All
+// charges count against one shared budget.
+//
+// A `Flow` is one connection's account. A *catch-up read* reads the log for a subscriber that is behind, and needs a *grant* of
+// bytes first. A connection is *blocked* while its socket has unsent data, and gets no grant then. When the budget runs out, the
+// connections that have been blocked longest are closed. Visitors, the holders of limited tokens such as web pages, can be closed
+// sooner.
+
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
 import { appendTo } from '@millrace/common/collections';
 import type { Deadline, Deadlines } from '../requests/deadlines.js';
 import type { Frame } from '../sockets/frame.js';
-
-// Back-pressure for WebSocket connections: bounds how much sent data can remain buffered in this process. Each connection is
-// charged for what may be in its send buffer, which is the size last observed there plus the grant for its read. All
-// charges count against one shared budget.
 
 /** The sending side of a connection's socket. */
 export interface SocketWriter {

@@ -1,3 +1,10 @@
+// The bridge to the native code that pushes records to WebSocket subscribers. A *cursor* is one subscription's position in one
+// partition. It follows a *feed*, the partition's new batches, and pushes to an *outlet*, its connection.
+//
+// All three live in native code, and each has a TypeScript object that makes its decisions (reader.ts, feed.ts and outlet.ts).
+// They share an integer id. When native code needs something, such as a read from disk, it queues an event under that id, and
+// `handleEvents` passes it to the object.
+
 import type { CursorEvent, NativeCursors } from '../../native/cursors.js';
 
 /** A reader, a feed or an outlet. */

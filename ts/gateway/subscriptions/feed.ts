@@ -1,3 +1,13 @@
+// A *feed* gets a partition's new batches once, for all WebSocket subscribers on this thread. Each subscriber has a *cursor* in
+// native code, which is its position and pushes the batches to it, and a *reader* in TypeScript (reader.ts). A cursor is *live*
+// once it has caught up. subscriptions.ts opens a feed for the first reader and closes it after the last.
+//
+//   opening ──► passing-tails ◄──► native ◄──► awaiting-role          Any state can end in `closed`.
+//
+// - `passing-tails`: TypeScript gets each *tail*, the shard's notification of new batches, and copies it to native code.
+// - `native`: native code, the *fast path*, follows the log by itself.
+// - `awaiting-role`: this node's replica is changing between leader and follower, and the feed waits up to 1 s for it.
+
 import type { Clock } from '@millrace/common/clock';
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

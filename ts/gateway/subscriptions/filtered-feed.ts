@@ -1,3 +1,10 @@
+// Serves the subscribers of one partition that want only some records, by key, by header, or as a sample of the history. A plain
+// feed (feed.ts) passes whole batches on. Here each read is a *scan*, in which native code decodes the batches and keeps the
+// matching records.
+//
+// `readForAll` scans new batches once for all subscribers that have caught up. `readFor` scans for one subscriber that is behind.
+// It asks the partition's *key index*, which lists where each key's records are, so that it need not read the whole log.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { filterLimits } from '@millrace/protocol/record-filter';

@@ -1,3 +1,10 @@
+// Native code pushes records to subscribers, but quotas are kept in TypeScript. An *outlet* connects the two for one WebSocket
+// connection, and so for all its *cursors*, which are its positions in partitions.
+//
+// Under a byte quota, native code may push only an *allowance*: bytes that were charged in advance. When it needs more, it sends
+// an event. The outlet then charges the quota and adds to the allowance, or pauses the cursors while the client is over its
+// quota. Native code reports the time that it spends on the connection's filters in the same way.
+
 import type { CursorEvent } from '../../native/cursors.js';
 import type { Flow } from './backpressure.js';
 import type { CursorEventTarget, Cursors } from './cursors.js';
@@ -59,8 +66,9 @@ export class Outlet implements CursorEventTarget {
   }
 
   /**
-   * Each call into the native outlet wakes a cursor that waits for it. A table that holds a page from the log then asks for an
-   * allowance even during a pause. An answer of 0 would make it ask again at once, so it gets none until `resume`.
+   * Handles a request for an allowance, or a report of time spent on filters. A client that is over its quota gets no response
+   * until `resume`, not even an allowance of 0. Any call into the native outlet wakes its waiting cursors, and a table with rows
+   * to send would ask again at once, in a busy loop.
    */
   onEvent({ kind, value }: CursorEvent): void {
     const { quota } = this.#flow;

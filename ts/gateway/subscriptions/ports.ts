@@ -1,3 +1,9 @@
+// The types that the parts of a WebSocket subscription share, in one file so that those parts need not import each other.
+//
+// A subscription has one *reader* for each partition (reader.ts), which steers a *cursor* in native code. The cursor pushes
+// batches from the partition's *feed* (feed.ts) while the subscription has *credit*: bytes that the client has asked for. A
+// *table* is a subscription to the latest record of each key.
+
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';

@@ -1,3 +1,7 @@
+// Decides which lagging WebSocket subscriber reads from the log next. A subscriber whose batches are no longer in memory needs a
+// *catch-up read*, and a thread runs only `readsMax` of those at a time. A *reader* is one partition of one subscription, and a
+// `Flow` is its connection. Each read first needs a *grant*: bytes of the memory budget for unsent data (backpressure.ts).
+
 import type { CatchUpReader, Flow, SendBudget } from './backpressure.js';
 import { type Steps, waitFor } from './steps.js';
 

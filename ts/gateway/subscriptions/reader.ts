@@ -1,3 +1,17 @@
+// One partition of one WebSocket subscription. subscription.ts creates a `Reader` for each.
+//
+// The records are pushed by a *cursor* in native code, which takes them from the partition's *feed*: the recent batches, which
+// all subscribers on this thread share (feed.ts). A cursor stops when its next batch is not in memory. Its reader then makes a
+// *catch-up read* from the log, sends the result, and starts the cursor again:
+//
+//   waiting-for-leader ──► starting ──► idle ──► running ──► queued ──► reading ──► idle …
+//
+// Say the cursor is at offset 100, and memory has the batches from 900 on. The reader reads and sends from 100, in as many reads
+// as the client's credit and quotas require. From 900 on, the cursor runs without it.
+//
+// The *view* is this gateway's copy of the cluster's metadata. A *divergence* tells the client that its offset is no longer in
+// the log, and where it continues.
+
 import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
 import { errorRow, type Failure } from '@millrace/protocol/errors';
@@ -110,7 +124,10 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   #epochs: readonly ReadEpoch[] | undefined;
   /** The partition's offsets when the reader last started. */
   #startEnds: PartitionOffsets | undefined;
-  /** While the cursor runs, these two are out of date. */
+  /**
+   * The next offset to read, and the offset after the last batch that was pushed. They differ once records have been passed over,
+   * as by a filter. Both are out of date while the cursor runs.
+   */
   #next = 0 as Offset;
   #pushedNext = 0 as Offset;
   cursor = 0;

@@ -1,3 +1,13 @@
+// Reads a partition record by record without stalling the gateway's thread. Most of the gateway passes batches on whole, but
+// filters, tables and dead letters must look inside them. There are two ways to do that:
+//
+// - `run` drives a *native scan*, which matches records in native code. The scan asks for reads and for the decompression of
+//   large batches, and this file supplies them. It first tries the *key index*, which lists where each key's records are.
+// - `read` and `scan` visit each record in JavaScript.
+//
+// Both work on *chunks*, which are copies of batches, because a shard's memory is valid only during its callback. Both are
+// generators (steps.ts) that yield after a little work, so that other clients get the thread.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';

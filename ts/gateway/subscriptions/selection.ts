@@ -1,3 +1,9 @@
+// Describes which records a WebSocket subscriber wants, if it does not want all. A selection has a filter on keys and headers,
+// and options that reduce the amount further.
+//
+// A *table* is a subscription to the latest record of each key, which is called its *row*. The *history* is the part of the log
+// that already exists when a subscription starts.
+
 import { hash } from 'node:crypto';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -7,7 +13,7 @@ import type { SelectionSpec } from '../../native/cursors.js';
 /** Which records a subscription wants, and how often. */
 export interface Selection {
   readonly filter: RecordFilter;
-  /** Only a table has an interval. */
+  /** A table's changes are sent at most this often. It is 0 for any other subscription. */
   readonly intervalMs: number;
   /** The interval for sampling the history, or 0. */
   readonly sampleMs: number;

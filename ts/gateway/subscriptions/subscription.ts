@@ -1,3 +1,14 @@
+// The life of one WebSocket subscription, in which the node pushes a topic's batches to a client. Each partition has a *reader*
+// (reader.ts), which finds its start offset and delivers its batches. This file coordinates them:
+//
+// 1. It opens the readers, and sends the subscribe response once they all know their start offsets. Pushes begin only after that.
+//    If a partition has no leader for 5 s, `onDeadline` decides whether to start without it.
+// 2. It then tells the client of each change: a partition was added or has failed, the topic was deleted or recreated, or a
+//    reader's offset is no longer in the log (a *divergence*).
+//
+// *Credit* is the number of bytes that the client is ready to receive. Native code keeps it, and pushes to the connection's
+// *outlet*.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { mapStepwise } from '@millrace/common/stepwise';
 import { type Failure, retryOf } from '@millrace/protocol/errors';
@@ -114,7 +125,7 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   readonly #excluded: readonly number[] | undefined;
   // An array is enough, because there is usually one reader and lookups by partition are rare.
   #readers: Reader[] = [];
-  /** The partitions of a wide subscription that waits for its turn. */
+  /** The partitions to open, until `onPartitions` lets that start. A client opens large subscriptions one at a time. */
   #unopened: readonly RequestedPartition[] | undefined;
   #topicId: TopicId;
   /** The readers that the subscribe response waits for. */

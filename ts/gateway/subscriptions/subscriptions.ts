@@ -1,3 +1,13 @@
+// The two registries of WebSocket subscriptions.
+//
+// `Subscriptions` exists once for each gateway thread. It tells subscriptions when their topic changes, and owns the *feeds*. A
+// feed gets one partition's new batches once for all subscribers (feed.ts), from this node's replica if that is in sync, and
+// otherwise from the leader.
+//
+// `ConnectionSubscriptions` exists once for each connection, and is what the message handlers call. It finds a subscription by
+// the id that the client chose, and enforces the connection's limits. It also holds the connection's *tables*, which are
+// subscriptions to the latest record of each key. *Credit* is the number of bytes that the client is ready to receive.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';

@@ -1,3 +1,17 @@
+// Everything that belongs to one client of the WebSocket protocol, between its socket and the handlers in messages/. A message
+// passes through these parts in order:
+//
+// 1. `RequestQueue` decides when it is decoded, so that clients share the thread fairly.
+// 2. `Session` checks that the protocol allows it now, and returns a *verdict*: log in, begin, reject or close.
+// 3. `MessageThrottle` holds it back while the client is over a quota.
+// 4. `dispatchRequest` authorizes it and starts its handler, which responds through this class.
+//
+// That is the *slow path*. Native code handles most produce requests, pings and credit by itself, on the *fast path*. It is told
+// what is in flight here, so that a later batch cannot overtake an earlier one. `flow` accounts for the bytes that the client has
+// not read yet.
+//
+// A *visitor* is the holder of a limited token, typically a web page. There can be very many, so they have tighter limits.
+
 import { isTimeConfirmed } from '@millrace/common/clock';
 import type { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
@@ -55,7 +69,10 @@ import { MessageThrottle } from './throttle.js';
 
 const supportedFeatures = ['filters', 'services', 'admin'];
 
-/** Requests that are cheap to start, and then wait or work elsewhere. A visitor's count as this much memory and time. */
+/**
+ * Requests that are cheap to start, and then wait or work elsewhere. Each one that a visitor sends is charged `size` bytes of
+ * memory while it waits, and `costMs` of time.
+ */
 const waitingRequests = {
   names: new Set<RequestName>([
     'fetch',
@@ -75,10 +92,13 @@ const flooding: Failure = {
   error: 'quota-exceeded',
   message: 'this visitor has sent too many pings, credits or rejected requests; reconnect later',
 };
-/** A login, with its TLS handshake, counts as this many messages. So does a message of this many KiB. */
+/** A login, with its TLS handshake, counts as this many messages against a visitor's limit (see `onUndelayed`). */
 const messagesPerLogin = 20;
 
-/** Visitors that pinged every second and reconnected all at once would cost more than their records. */
+/**
+ * A thread with many connections tells visitors to ping less often and to spread their reconnects, which would otherwise cost
+ * more than their records. With 500 connections, the pace is 5 s. Up to 150 connections, none is set.
+ */
 const pace = { msPerConnection: 10, msMin: 1500, msMax: 15_000 };
 
 export function visitorPaceMs({ subscriptions, operations }: ConnectionPorts): number {

@@ -1,3 +1,7 @@
+// The interfaces between the WebSocket transport (native/server.ts), which handles sockets and frames, and the rest of the
+// gateway, which handles messages. It also has the checks of Host, Origin and subprotocol that an upgrade request must pass.
+// Hello is the first message of a connection, with which the client logs in.
+
 import { formatAddress } from '@millrace/common/quantities';
 import { subprotocol } from '@millrace/protocol/websocket';
 import type { ClientTransport } from '../../model/config/listeners.js';

@@ -1,3 +1,13 @@
+// Makes a WebSocket client wait while it is over a quota. connection.ts asks `admit` about each request, and subscriptions ask
+// `mayPush` before they send.
+//
+// A request that must wait is *held*: it is copied, and started later by a timer. Held requests wait in one *lane* for each byte
+// quota, and one for requests without any. Say a client with a `producer_byte_rate` of 1 MB/s is 2 MB over it. Its next produce
+// request is held for 2 s, and later ones queue behind it, while its fetches go on. A request that would wait for more than 10 s
+// fails instead.
+//
+// A *visitor* is the holder of a limited token, typically a web page.
+
 import type { Clock } from '@millrace/common/clock';
 import { isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';

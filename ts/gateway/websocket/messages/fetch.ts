@@ -1,3 +1,6 @@
+// Handlers of the WebSocket requests that read without a subscription: `fetch` reads one partition from an offset, `history`
+// reads a page of a topic's older records, and `listOffsets` finds the offsets for a time or an end of the log.
+
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';

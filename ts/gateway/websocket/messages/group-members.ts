@@ -1,3 +1,10 @@
+// Handlers of the WebSocket requests with which a client joins a consumer group, stays in it and leaves it. The gateway talks to
+// the coordinator for the client (../../members/member.ts).
+//
+// A join or a heartbeat returns a *lease*: the time for which the client may process its partitions without another response. A
+// member can also *move* to another connection without a rebalance. It leaves with `isMoving`, which returns its state, and
+// passes that state to its next join as `moved`.
+
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { GroupAssignment, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
@@ -16,7 +23,7 @@ export function clientHostOf({ transport }: MessageContext): string {
   return `/${transport.host}`;
 }
 
-/** Each costs a pass over the assignment. A member has more than a few only while it does not acknowledge them. */
+/** The most unacknowledged revocations that a moved member may bring. Each costs a pass over the assignment. */
 const movedRevocationsMax = 100;
 
 export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body, access) => {

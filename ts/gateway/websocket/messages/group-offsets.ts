@@ -1,3 +1,6 @@
+// Handlers of the WebSocket requests that commit and fetch a group's offsets. `sendOffsets` commits them as part of a
+// transaction.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,6 @@
+// Handlers of the WebSocket requests for producers. `produce` gets the requests that native code, the *fast path*, has not
+// handled by itself. `importBatches` stores batches at given offsets, for example for a mirror or a restore.
+
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdOf } from '@millrace/protocol/ids';

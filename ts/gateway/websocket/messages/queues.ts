@@ -1,3 +1,7 @@
+// Handlers of the WebSocket requests for *queues*, the SDK's name for share groups (KIP-932). A worker joins a queue, *acquires*
+// records, which locks them for it, and acknowledges each one. Its heartbeats list the records that it is working on, so that it
+// keeps them when a partition gets a new leader.
+
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { sessionTimeouts } from '@millrace/protocol/services';

@@ -1,3 +1,7 @@
+// Handlers of the two WebSocket requests behind the SDK's request-reply calls (docs/internals/calls.md). A caller writes a
+// request to a topic, and a *server* reads it as a member of a consumer group. With `commitProgress`, a server tells the group's
+// coordinator which requests it has started and finished. With `findServer`, a caller asks whether the topic has a server.
+
 import { topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { progressProblem } from '../../../model/groups/request-progress.js';

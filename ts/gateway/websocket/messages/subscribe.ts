@@ -1,3 +1,12 @@
+// Handlers of the WebSocket requests that start, steer and end pushes to a client.
+//
+// - A *subscription* gets a topic's batches in order, optionally filtered.
+// - A *table* gets the latest record of each key, called its *row*, and then the changes. Its *checkpoint* lets it resume after a
+//   reconnect without loading every row again.
+// - *Credit* is the number of bytes that the client is ready to receive. Pushes stop when it is used up.
+//
+// Subscriptions and tables share one space of ids, which the client chooses, and the requests `credit` and `unsubscribe`.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes } from '@millrace/protocol/ids';

@@ -1,3 +1,6 @@
+// The dispatch table of the WebSocket protocol, which maps each request type to its handler. `dispatchRequest` starts the handler
+// unless the request's deadline has passed, its port does not serve it, or its rule in access-rules.ts denies it.
+
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Access } from '../../authorization/access.js';
 import { deadlineFailure } from '../../requests/deadlines.js';
