@@ -1,3 +1,8 @@
+// The *view* is the copy of the cluster's metadata by which a gateway, the client-facing half of a data thread, routes and
+// authorizes requests. Threads share no JavaScript objects, so each has its own. The cluster thread sends them numbered
+// `ViewChange`s (publisher/view-publisher.ts), and this file applies them. A *route* names a partition's leader and replicas, and
+// says where this node keeps its own replica.
+
 import { assert } from '@millrace/common/assert';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
@@ -77,7 +82,7 @@ export interface StaticViewInfo {
   readonly groupSettings?: GroupConfigSettings;
 }
 
-/** A gateway's view of the cluster, updated by the changes that the controller publishes. Each gateway thread has one. */
+/** A gateway's view of the cluster, updated by the changes that its node's cluster thread publishes. */
 export class View implements ClusterView {
   readonly nodeId: number;
   readonly autoCreateTopics: boolean;

@@ -1,5 +1,9 @@
 // Computes the partition assignments of one node's shards from the metadata image. Pure: the same deltas always produce the
 // same assignments.
+//
+// A *shard* is one data thread's part of the node's storage, and the *image* is the cluster's metadata in memory. An *assignment*
+// tells one shard which replicas to create or reconfigure (`host`), and which to delete (`remove`). publisher/publisher.ts sends
+// them.
 
 import { appendTo } from '@millrace/common/collections';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
@@ -22,6 +26,7 @@ export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssig
   });
 }
 
+/** Compares the `touched` topics in two images, and returns an assignment for each shard that has work to do. */
 export function assignChanges(
   before: Image,
   after: Image,
@@ -67,8 +72,8 @@ export function assignAgain(image: Image, names: Iterable<PartitionName>, layout
 }
 
 /**
- * Sorts assignments that were computed before replicas changed their shards. `arrivals` has their new shards by
- * `partitionIdKey`. Every shard gets an assignment, even if it is empty.
+ * Redistributes assignments that were computed before some replicas moved to other shards. `arrivals` has those replicas' new
+ * shards, by `partitionIdKey`. Every shard gets an assignment, even if it is empty.
  */
 export function regroup(
   assignments: readonly ShardAssignment[],

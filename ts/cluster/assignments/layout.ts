@@ -1,3 +1,9 @@
+// Tells which of this node's shards (its data threads' stores) holds a replica now, and which should hold it.
+//
+// The two differ while a replica moves. Say a replica is on shard 0, and the metadata gives it shard 2. Until
+// publisher/shard-mover.ts has moved it, `current` is 0 and `wanted` is 2. Recovery opens every replica on its default shard
+// (shard-of.ts), so the same happens again after each restart.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import { type ShardLayout, shardsOfDrive } from '../../model/drives.js';
 import type { PartitionImage } from '../metadata/image.js';

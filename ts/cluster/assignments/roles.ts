@@ -1,4 +1,7 @@
 // Computes the roles of one node's replicas from the metadata image.
+//
+// A *role* tells a shard who leads a partition, in which epochs, and with which ISR, like Kafka's LeaderAndIsr request.
+// publisher/publisher.ts sends them to the shards after each change of the metadata.
 
 import { requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import type { TopicId } from '@millrace/protocol/ids';

@@ -1,3 +1,10 @@
+// Maps a partition to a shard, which is the store of one of a node's data threads. Every node computes this from the metadata
+// alone, so it also knows which shard of another node to connect to.
+//
+// The *default shard* is (CRC-32C of the topic ID + partition) modulo the number of shards. With a hash of 6 and 4 shards,
+// partitions 0, 1 and 2 are on shards 2, 3 and 0. On a node with several drives, each drive owns a range of shards, and the
+// formula applies within that range. The metadata can override the default for a single replica.
+
 import { type TopicId, topicIdBytes } from '@millrace/protocol/ids';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { type ReplicaDrives, type ShardLayout, type ShardRange, shardsOfDrive } from '../../model/drives.js';

@@ -1,3 +1,6 @@
+// Runs the rebalance planner (cluster-plan.ts) on the cluster thread without starving Raft. The planner is a generator. This file
+// runs it for 10 ms, lets other timers and I/O run, and then resumes it, until the plan is complete.
+
 import type { Clock } from '@millrace/common/clock';
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';

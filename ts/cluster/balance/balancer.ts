@@ -1,3 +1,7 @@
+// The controller's automatic balancing. On a timer it gives partitions back to their preferred leaders, and starts a rebalance if
+// the replicas are spread unevenly. A *rebalance* is a series of reassignments that evens out the nodes. It is requested by a
+// record in the metadata, so it survives a change of controller, and rebalancer.ts carries it out.
+
 import type { BalanceCounts, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
 import { restoredLeadersMax, restoreLeaders } from '../commands/elect-leaders.js';
 import { replicasOn } from '../commands/place.js';
@@ -49,6 +53,7 @@ export class Balancer {
     };
   }
 
+  /** Starts or stops the rebalancer, so that one runs exactly while this node is the controller and the metadata asks for one. */
   review(): void {
     const { isController, image } = this.#ports;
     if (!isController() || image().rebalance === undefined) this.stop();

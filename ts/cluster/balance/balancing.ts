@@ -1,3 +1,7 @@
+// The control plane's entry point to this folder. It connects three parts: usage-collector.ts asks the nodes for their disk
+// usage, balancer.ts evens out leaders and replicas, and drainer.ts empties the nodes that are leaving. It also answers the admin
+// requests that describe usage or preview a plan.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { DriveDescription, PlannedDriveMove } from '@millrace/protocol/admin/generated/api';
 import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
@@ -104,7 +108,7 @@ export class Balancing {
     return new Promise((resolve) => this.#planner.plan((plan) => resolve(ok(plan))));
   }
 
-  /** Only the controller knows the progress. The metadata says whether there is any to ask for. */
+  /** Asks the controller for the progress of a rebalance. No request is needed if the metadata shows that none is running. */
   describeRebalance(): Promise<Result<RebalanceStatus, Failure>> {
     const { nodeId, links, clock, controllerId } = this.#ports;
     const local = this.#balancer.status;

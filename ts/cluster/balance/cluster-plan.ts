@@ -1,4 +1,7 @@
 // Plans a rebalance of the running cluster, from its metadata and the nodes' usage reports.
+//
+// It converts both into the input of planner.ts, which knows nothing about free space. If a plan would overfill a node's disk,
+// that node is excluded and the plan is made again. A *pinned* partition is one that the plan must not move.
 
 import type { Stepwise } from '@millrace/common/stepwise';
 import { targetReplicas } from '@millrace/protocol/admin/reassignment';

@@ -1,3 +1,8 @@
+// Paces the reassignments (*moves*) of a rebalance or a drain, for rebalancer.ts and drainer.ts. A plan may have thousands, but
+// each node takes part in at most `movesPerNodeMax` copies at once, as the sending leader or as a receiver. With a limit of 4, a
+// new node that is to get 100 replicas copies 4 at a time. The caller repeats two steps: `retire` drops the moves that have
+// ended, and `take` returns those that may start.
+
 import type { PartitionTarget } from '@millrace/protocol/admin/reassignment';
 import type { PlannedMove, RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import type { Image, PartitionImage } from '../metadata/image.js';

@@ -1,3 +1,6 @@
+// Plans how to even out the replicas over the shards (data threads) within each node. A shard move stays on its drive, so it
+// copies no data. This file only proposes moves: the command in ../commands/move-to-shards.ts records them.
+
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { isOffline, shardsOfDrive } from '../../model/drives.js';
 import { type ShardMove, shardMovesMax } from '../../model/shard-moves.js';
@@ -8,7 +11,7 @@ import type { Image } from '../metadata/image.js';
 interface Shard {
   readonly shard: number;
   count: number;
-  /** By topic. */
+  /** The partitions on this shard, by topic name. */
   readonly partitions: Map<string, number[]>;
 }
 

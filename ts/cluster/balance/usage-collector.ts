@@ -1,3 +1,7 @@
+// Gathers what the metadata does not contain: each node's free disk space, the sizes of its replicas, and how far its followers
+// lag. The rebalance planner and the admin API need these. Any node can collect them, by asking all the others over the control
+// connections. A node that takes more than two seconds is left out of the result.
+
 import type { Clock } from '@millrace/common/clock';
 import { appendTo } from '@millrace/common/collections';
 import { driveStates } from '@millrace/protocol/admin/cluster-status';
@@ -42,6 +46,7 @@ export type DriveUsage = TypeOf<typeof driveUsage>;
 const usageReport = object({
   diskSize: count,
   diskFree: count,
+  /** Bytes left before the node rejects produce requests. */
   diskHeadroom: number,
   dataSize: count,
   /** For each follower node, the records that it lacks in the partitions that this node leads. */

@@ -1,3 +1,7 @@
+// The controller commands behind Kafka's CreateAcls and DeleteAcls. Each checks a request against the current metadata and
+// returns the records to commit. The ACLs are a table in the metadata, in which the key encodes the whole ACL and the value is
+// empty.
+
 import { failed, ok } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import {
@@ -22,7 +26,7 @@ const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
 const comparisonsMax = 2_000_000;
 
 export const aclCommands = {
-  // A second copy could restore an ACL that was deleted in between.
+  // Neither is sent again after a timeout: a repeated creation could restore an ACL that was deleted in between.
   createAcls: once(object({ acls: array<Acl>(anyObject) }), createAcls),
   deleteAcls: once(object({ filters: array<AclFilter>(anyObject) }), deleteAcls),
 };

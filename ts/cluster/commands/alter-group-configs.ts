@@ -1,3 +1,6 @@
+// The controller command that changes the configs of one group, like Kafka's IncrementalAlterConfigs for a GROUP resource. The
+// configs are kept in the cluster's metadata and not by the group's coordinator, so the group need not exist.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import {
   checkGroupConfig,

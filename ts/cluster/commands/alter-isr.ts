@@ -1,3 +1,6 @@
+// The controller command by which a leader shrinks or expands the ISRs of its partitions, like Kafka's AlterPartition. A *run* is
+// one life of a node's process, and is identified by its broker epoch.
+
 import { ok } from '@millrace/common/result';
 import type { IsrProposal } from '../../model/replication.js';
 import { array, count, partitionName, typed } from '../../rpc/schema.js';

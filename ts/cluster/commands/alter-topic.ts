@@ -1,3 +1,6 @@
+// The controller commands that change an existing topic: altering its configs, adding partitions and deleting it. Each is a pure
+// function that checks a request against the *image* (the cluster's metadata in memory), and returns the records to commit.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { targetReplicas } from '@millrace/protocol/admin/reassignment';
 import type { TopicId } from '@millrace/protocol/ids';

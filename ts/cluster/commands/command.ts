@@ -1,4 +1,8 @@
 // How a controller command is declared. Each file of this folder exports its commands, and ../controller/requests.ts lists them.
+//
+// A *command* is a request to the controller to change the metadata. Its `decide` function takes the *image* (the current
+// metadata) and the request, and returns the records to commit or a failure. It has no side effects, so a node can also run it
+// just to validate a request.
 
 import { array, between, count, optional, record, type Schema, text, unchecked } from '../../rpc/schema.js';
 import type { ControllerSettings } from '../controller/settings.js';
@@ -25,9 +29,11 @@ export function once<B, R>(body: Schema<B>, decide: Command<NoInfer<B>, R>['deci
 }
 
 export const uint32 = between(0, 2 ** 32 - 1);
+/** The fields by which a request names one run of a node's process. */
 export const nodeRun = { nodeId: count, brokerEpoch: count };
 
 const listChange = optional(record(array(text)));
+/** The fields of a request that alters configs. */
 export const configChange = {
   set: record(text),
   reset: array(text),

@@ -1,3 +1,7 @@
+// The controller commands that create topics: a client's, the internal ones for offsets, transactions and the audit log, and the
+// *service topics* in which Millrace's built-in services keep their state. Each checks the request against the current metadata,
+// has place.ts choose the replicas, and returns the records to commit.
+
 import { assert } from '@millrace/common/assert';
 import { failed, ok } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';

@@ -1,3 +1,6 @@
+// The types and lookups that the controller commands in this folder share. A command reads the *image* (the cluster's metadata in
+// memory) and returns a `Decision`: either a failure, or the records to append to the metadata log together with a response.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -7,7 +10,10 @@ import type { Image, NodeImage, TopicImage } from '../metadata/image.js';
 import type { SecurityEntrySet } from '../metadata/records/generated/schema.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 
-/** The record that sets an entry, or deletes it if `value` is undefined. Both strings must be well-formed Unicode. */
+/**
+ * The record that sets an entry in a security table, such as the users or the ACLs, or deletes it if `value` is undefined. Both
+ * strings must be well-formed Unicode.
+ */
 export function securityEntry(table: SecurityTableName, key: string, value: string | undefined): SecurityEntrySet {
   return { type: 'security-entry-set', table, key, value };
 }
@@ -39,7 +45,7 @@ export interface ClusterDefaults {
   readonly hasRemoteStorage?: boolean;
 }
 
-/** Identifies one run of a node. */
+/** Identifies one run of a node, from the start of its process to its exit. */
 export interface NodeRun {
   readonly nodeId: number;
   readonly brokerEpoch: number;

@@ -1,3 +1,9 @@
+// Leader elections that no failure has triggered: the preferred and unclean elections of Kafka's ElectLeaders request, and the
+// controller's periodic return to the preferred leaders. partition-rules.ts decides whether a replica may be elected.
+//
+// An unclean election picks the longest surviving log. `reportsOf` returns the log ends that the replicas of an offline partition
+// have reported to the controller (elect-longest-logs.ts).
+
 import { ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type LeaderElectionRequest, type LeaderElectionResult, noNode } from '../../model/cluster.js';

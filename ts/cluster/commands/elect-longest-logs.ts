@@ -8,6 +8,10 @@
 //   two that agree                                          short: one faulty disk cannot have shortened both logs
 //   fewer                                                   long, or short if the topic allows unclean elections
 //   none                                                    until an operator asks for an unclean election
+//
+// A *candidate* is a replica that had every committed record when it was last in sync. The partition's `elr` lists those that
+// have not crashed since, and its `lastKnownElr` those that have (partition-rules.ts). Replicas in `emptied` have lost their
+// data.
 
 import { ok } from '@millrace/common/result';
 import type { PartitionName } from '@millrace/protocol/ids';

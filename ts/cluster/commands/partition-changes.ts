@@ -1,3 +1,10 @@
+// The way in which controller commands change partitions. A command creates one `PartitionChanges`, and calls `change` for each
+// partition that it affects. That hands it a `PartitionDraft` (partition-rules.ts), which applies the rules for leaders and ISRs.
+// At the end, `records` has one metadata record for each changed topic.
+//
+// One command can elect many leaders, as when a node with 1,000 of them dies. They are chosen here, so that they do not all land
+// on the same node or the same shard (data thread).
+
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';

@@ -1,3 +1,7 @@
+// Gives new partitions their replicas and first leader, when a topic is created or gains partitions. It checks the partition
+// count, the replication factor, any manual assignment and the limit of replicas per node. Without a manual assignment, spread.ts
+// chooses the nodes.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Assignments } from '../../model/config/topic-changes.js';

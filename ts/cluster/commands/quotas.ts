@@ -1,3 +1,6 @@
+// The controller command behind Kafka's AlterClientQuotas. An *entity* is what a quota applies to, such as a user or a client ID.
+// This file only stores the quotas in the cluster's metadata. The gateways enforce them.
+
 import { failed, ok } from '@millrace/common/result';
 import { type QuotaChange, quotaChangeProblem, quotaKey, quotaLimits } from '@millrace/protocol/security/quotas';
 import { anyObject, array, object } from '../../rpc/schema.js';

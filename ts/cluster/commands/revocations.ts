@@ -1,4 +1,9 @@
 // Adds to the table that model/security/revocations.ts describes, and keeps it bounded. Only a full table is read as a whole.
+//
+// The table records that the tokens which an issuer or a subject had at some time are no longer valid. Simply dropping an entry
+// to make room would make those tokens valid again. So dropped entries are merged into a *cutoff*: one entry with their latest
+// times, which covers a wider set of tokens. Merging revocations from 10:00 and 10:05 gives a cutoff of 10:05. That may revoke
+// more tokens than was asked for, but never fewer.
 
 import { appendTo } from '@millrace/common/collections';
 import { ok } from '@millrace/common/result';

@@ -1,3 +1,6 @@
+// The controller commands that store SCRAM users and the cluster's secret keys in the metadata, and that revoke tokens. A request
+// carries keys derived from a password, and never the password itself. *Initial users* are those that a node is given at startup.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { scramMechanisms } from '@millrace/protocol/security/credentials';

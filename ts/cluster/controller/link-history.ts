@@ -1,3 +1,10 @@
+// Turns noisy reports about connections between nodes into a stable list of failing links, which the controller keeps leaders
+// away from. A *link* is the connection that one node dials to another. In each *round*, link-monitor.ts asks every node which of
+// its links work.
+//
+// A link fails after 3 bad rounds in a row, and recovers after 10 good rounds in a row. If it soon fails again it needs 20 good
+// rounds, then 40, and so on up to 300, so a flapping link cannot keep moving leaders back and forth.
+
 import { appendTo } from '@millrace/common/collections';
 import type { ClusterNode, FailingLink } from '../../model/cluster.js';
 import type { LinkReport } from '../quorum/links.js';

@@ -1,3 +1,7 @@
+// Detects partial network failures. Say nodes 2 and 3 both reach the controller, but not each other. Neither is fenced, yet a
+// partition that node 2 leads cannot replicate to node 3. So the controller polls all nodes in *rounds* about their *links*, the
+// connections that they have dialled to other nodes. link-history.ts smooths the answers.
+
 import type { FailingLink } from '../../model/cluster.js';
 import { array, boolean, count, object, typed } from '../../rpc/schema.js';
 import { setFailingLinks } from '../commands/node-state.js';

@@ -1,3 +1,10 @@
+// Brings offline partitions back when all their complete replicas have crashed, and any of them may have lost the end of its log.
+// The controller asks each running replica where its log ends, and elects the longest.
+//
+// ../commands/elect-longest-logs.ts compares the reports, and says how long to wait for replicas that are still down: not at all,
+// 5 s, `unclean.recovery.timeout.ms`, or until an operator decides. This file does the asking and the waiting. Its state is only
+// in memory, so a new controller starts again.
+
 import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { PendingElection } from '../../model/cluster.js';
 import { unhealthyMax } from '../../model/cluster-health.js';

@@ -1,3 +1,9 @@
+// Batches the controller's commands into entries of the metadata log, so that many commands share one Raft round and one sync.
+//
+// Each command is decided against a *draft*: the committed metadata (the *image*) plus the records of the commands before it in
+// the batch. If two commands in one batch create the topic `orders`, the second therefore fails. controller.ts proposes the batch
+// to Raft, and then accepts or rejects all of its commands together.
+
 import { assert } from '@millrace/common/assert';
 import { concatBytes } from '@millrace/common/bytes';
 import type { Clock } from '@millrace/common/clock';

@@ -1,3 +1,8 @@
+// The *image* is the cluster's metadata in memory, as in Kafka's KRaft: topics, partitions, nodes, configs and security. Every
+// node builds the same one by applying the committed records of the metadata log (reducer.ts).
+//
+// An image is never changed. The next one shares all unchanged parts with it, so readers detect a change by comparing references.
+
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';

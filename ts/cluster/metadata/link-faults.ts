@@ -1,3 +1,9 @@
+// Works out which nodes are to blame for a partial network failure, from the failing node-to-node links in the metadata. Leader
+// elections (../commands/partition-rules.ts) prefer the replica with the least blame.
+//
+// If the links 1-2 and 1-3 fail, node 1 explains both: it gets the blame 2, and the others get 0. If only 1-2 fails, either end
+// may be at fault: node 2 gets the blame 2 because it has the higher ID, and node 1 gets 1.
+
 import type { Image } from './image.js';
 
 const none: ReadonlySet<number> = new Set();
@@ -19,6 +25,7 @@ export class LinkFaults {
     this.#assignBlame();
   }
 
+  /** The nodes that this node cannot reach, or that cannot reach it. */
   cutFrom(nodeId: number): ReadonlySet<number> {
     return this.#cuts.get(nodeId) ?? none;
   }

@@ -1,3 +1,7 @@
+// Keeps `Image.loads` current: the number of replicas and of preferred leaders on each shard (data thread) of each node. Placing
+// a new partition reads these counts instead of scanning every topic. reducer.ts updates them as it applies metadata records. The
+// previous image must stay unchanged, so the updates go to a copy.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ShardLayout } from '../../model/drives.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';

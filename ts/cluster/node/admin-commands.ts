@@ -1,3 +1,10 @@
+// The admin API of the control plane, as this node's gateways (the code that serves clients) call it.
+//
+// A *command* is a request to change the cluster's metadata. It goes to the controller, which commits it. The call then waits
+// until this node has *published* the change, which means that its data threads have acted on it, and for up to a second until
+// the other nodes have too. So a client that has created a topic can use it at once. A `validateOnly` request is decided on this
+// node's own copy of the metadata, and never reaches the controller.
+
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';

@@ -1,3 +1,8 @@
+// The steps of a repair that need the controller's consent. When a replica's damage cannot be fixed in place, its node first
+// hands the leadership to an intact replica, the `source` (`handOverDamaged`). It then asks to be counted as empty
+// (`discardDamaged`), and only after that deletes its log and copies it again (`replace`). ../commands/repair-replica.ts decides
+// both requests.
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { ControllerClient } from '../controller/client.js';

@@ -1,3 +1,7 @@
+// Finds the replicas that this node must report to the controller as failed, so that they leave the ISR and other nodes lead
+// their partitions. registration.ts sends the reports. A replica is reported until the metadata lists it in its partition's
+// `failed`, or in `emptied` if its records are lost. A *shard* is the store of one data thread.
+
 import { retryOf } from '@millrace/protocol/errors';
 import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { HostResult } from '../../model/assignment.js';
@@ -51,7 +55,7 @@ export class FailedReplicas {
     return failures.length > 0;
   }
 
-  /** What the controller does not know yet. Call `forgetReport` if it does not arrive. */
+  /** Returns the failures that the metadata does not show yet. Call `forgetReport` if a report does not reach the controller. */
   takeReports(image: Image, node: NodeImage): readonly FailureReport[] {
     const { nodeId, shardsCount, drives = [] } = node;
     const isHealthy = this.#shards.size + this.#partitions.size === 0 && drives.every(({ state }) => state === 'online');

@@ -1,3 +1,9 @@
+// Tells a waiting admin request when a metadata change has taken effect on this node. publisher.ts numbers each change here.
+//
+// Say change 7 creates a topic with partitions on shards 0 and 1 (a *shard* is the store of one data thread). When both shards
+// have created their files, the topic is added to the *view*, the routing table of the gateways that serve clients. If that makes
+// view version 12, change 7 is complete once every gateway has acknowledged version 12.
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 

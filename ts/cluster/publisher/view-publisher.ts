@@ -1,3 +1,11 @@
+// Keeps the gateways' *view* current. Gateways serve the clients, and the view is their copy of the metadata: the nodes, configs,
+// security tables, and a *route* for each partition. A route names the leader and, for a replica on this node, the shard (data
+// thread) that holds it and the *handle*, the integer by which that shard knows it.
+//
+// The metadata alone is not enough, because a handle or an error exists only once the shard has tried to open the replica. This
+// file combines both, compares the result with what it sent before, and sends the difference under the next version number.
+// publisher.ts calls it.
+
 import { isDeepStrictEqual } from 'node:util';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
@@ -45,7 +53,7 @@ export class ViewPublisher {
   readonly #held = new Map<TopicId, Map<number, CompleteSettings>>();
   /** The topics as the gateways know them. */
   readonly #topics = new Map<TopicId, ViewedTopic>();
-  /** The metadata from which each of them was built. */
+  /** The metadata from which each entry of `#topics` was built. */
   readonly #sources = new Map<TopicId, Pick<Image, 'nodes'> & Pick<TopicImage, 'partitions'>>();
   #sent = { image: emptyImage, quorumStatus: this.quorumStatus };
   #version = 0;

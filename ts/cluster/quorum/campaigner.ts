@@ -1,3 +1,10 @@
+// Shortens the time without a controller. Raft starts an election only after a randomized timeout, but a node often knows sooner
+// that the leader is gone, because its port refuses connections. The surviving voters then campaign in a fixed order, 30 ms
+// apart, so that they rarely split the vote.
+//
+// A pre-vote that gets no majority is repeated on every tick (100 ms). Once the *quorum epoch* (Raft's term) rises, a real vote
+// is under way, and this node backs off to let it finish.
+
 import type { Clock } from '@millrace/common/clock';
 import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { RaftHost } from '../raft/host.js';

@@ -1,3 +1,11 @@
+// The connections between the nodes' control planes, which carry Raft messages and requests, and double as the failure detector.
+// The controller fences a node when this file reports it as dead (its port refuses connections) or silent (no frame for a session
+// timeout). link.ts implements one connection.
+//
+// A *target* is an address that this node keeps dialling. A *run* is one life of a node's process. A *member* holds a copy of the
+// metadata log, as a Raft voter or as a non-voting *learner*. A link is *proven* once large packets have crossed it in both
+// directions. Time is counted in ticks of 100 ms.
+
 import type { Clock } from '@millrace/common/clock';
 import { type FailingLink, noNode } from '../../model/cluster.js';
 import type { HandshakeFailure } from '../../rpc/peer/handshake.js';

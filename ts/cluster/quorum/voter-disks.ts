@@ -1,3 +1,6 @@
+// Tells a node with a slow disk whether giving up its partitions can help. Moving them needs a metadata commit, and therefore a
+// majority of Raft voters whose disks work. If the disks of most voters are slow too, as on shared storage, it cannot.
+
 import { anything, boolean, object } from '../../rpc/schema.js';
 import type { RaftHost } from '../raft/host.js';
 import type { ControlLinks } from './links.js';

@@ -6,6 +6,10 @@
 //
 // Once the metadata has a `VoterChoice`, `--quorum` no longer counts, and the votes move one at a time towards `targetVoters`. An
 // operator records a choice (voter-choice.ts), and so does the controller when it can spread the voters over more racks.
+//
+// A *voter* takes part in the Raft elections and commits of the metadata log, and the other nodes only follow it. A *member* is
+// one copy of that log (members.ts). The controller calls `nextVoterChange` on every tick, and proposes the change that it
+// returns.
 
 import type { VoterStatus } from '@millrace/protocol/admin/cluster-status';
 import type { ConsensusMember } from '../../native/raft.js';

@@ -1,3 +1,11 @@
+// Connects the control plane to the native Raft library, which replicates the metadata log. The library does nothing by itself:
+// this file feeds it ticks, messages and proposals, and after each one collects the messages to send and the entries to apply.
+// Entries are opaque bytes here. metadata-replica.ts decodes them.
+//
+// A *quorum epoch* is a Raft term. A *member* is one copy of the log, and its ID is what Raft knows a node by. The *journal* is
+// the log's file on disk. Its *commit marker* is an empty write that records the previous write as durable, so that recovery can
+// tell damage from a torn write.
+
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '../../native/failure.js';
 import type {

@@ -1,3 +1,7 @@
+// Turns the Raft log into metadata. host.ts delivers committed entries and snapshots as bytes. This file decodes them, applies
+// them to the *image* (the cluster's metadata in memory), and reports each change to the control plane as a `Delta`. An entry
+// that cannot be decoded or applied stops the node, which would otherwise disagree with the others.
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
