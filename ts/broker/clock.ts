@@ -1,3 +1,10 @@
+// The clock of every thread of a node. The system clock may be wrong or may jump, so the cluster thread compares it with other
+// nodes' clocks (../cluster/node/cluster-time.ts), and publishes the result in shared memory as offsets from the monotonic clock.
+//
+// That gives three wall-clock times. `wallMs` follows a jump only after it has lasted a minute. `expiryMs` is the same, but is
+// negative infinity while the time is not confirmed, so that nothing expires. `rawWallMs` is the system clock, unless that is
+// further from the cluster's time than the tolerated skew.
+
 import { randomBytes } from 'node:crypto';
 import type { NodeTime } from '../cluster/node/cluster-time.js';
 import type { Random, SystemClock } from '../model/ports.js';

@@ -1,3 +1,10 @@
+// Assembles the *gateway* of one data thread: the half that serves clients over Kafka, WebSocket and HTTP. The other half is a
+// *shard*, which stores partitions (shard-subsystem.ts). A client may use any partition, so each gateway has links to all shards
+// of the node.
+//
+// The protocol logic is in ts/gateway. This file gives it the real sockets, threads and metrics, and the node's health as the
+// cluster thread reports it. threads/data-thread.ts creates one, and calls it to listen, drain and close.
+
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { formatAddress } from '@millrace/common/quantities';
@@ -97,6 +104,7 @@ export class GatewaySubsystem {
   readonly #clock: SystemClock;
   #httpPorts: Result<readonly number[], string> | undefined;
   #isStarting = true;
+  /** The monotonic time after which clients are refused, because the users and ACLs may be stale (health/metadata-lease.ts). */
   #leaseEndMs = Number.POSITIVE_INFINITY;
   #health: NodeHealth = {
     isReady: false,

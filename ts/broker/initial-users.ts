@@ -1,3 +1,7 @@
+// Gives a secured cluster its first users, which no client could create before it can log in. They come from the file in the
+// `initial-users` setting, and `--dev` adds a development user. node.ts reads them at startup, and has the controller store them.
+// The controller stores each only once, so a restart does not undo a later change of password.
+
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failed, ok, type Result } from '@millrace/common/result';

@@ -1,3 +1,9 @@
+// Connects one data thread's Kafka server (ts/gateway) to its sockets, which native code owns. It also opens the *fast path*, on
+// which native code serves ordinary Produce and Fetch requests without calling JavaScript.
+//
+// A *shard* is one data thread's store. The fast path reaches the other threads' shards through *rings*, which are queues in
+// shared memory, and wakes those threads through *doorbells*, which are eventfds.
+
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
 import { latencyBounds } from '@millrace/common/metrics/definitions';

@@ -1,3 +1,6 @@
+// The life of the node's process: it opens the log, installs the signal handlers, starts the node, announces that it is ready,
+// and stops it cleanly on a signal. main.ts loads this file once the data threads are starting.
+
 import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, pino } from 'pino';
@@ -67,8 +70,8 @@ export async function runUntilSignal(
 }
 
 /**
- * A refill can take hours, which a supervisor's start timeout does not allow. Only the printed line waits for it, as /readyz
- * does.
+ * Tells the supervisor, such as systemd, at once that the node is ready. The printed ready line waits until the replicas are in
+ * sync, as /readyz does. That can take hours on an empty disk, which would exceed a supervisor's start timeout.
  */
 async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal, log: Logger, stopping: Promise<void>) {
   const ready = { ready: true, pid: process.pid, ...node.addresses, ...(config.dev && { auth: developmentLogin }) };

@@ -1,3 +1,13 @@
+// Assembles a running node from its parts, and orders their startup and shutdown. lifecycle.ts calls `Node.start` and `stop`.
+//
+// The main thread, called the *cluster thread*, runs the *control plane* (Raft, the metadata and the controller, in ts/cluster)
+// and the housekeeping: health checks, compaction scheduling and repair. Each *data thread* has one *shard*, which stores some of
+// the partitions, and one *gateway*, which serves clients. Most of the constructor passes events between the control plane and
+// those threads.
+//
+// Startup reserves the ports, recovers the data directories, and opens the peer port and the HTTP status endpoints. It lets
+// clients in only after the controller has registered the node and the shards have opened their partitions.
+
 import { isDeepStrictEqual } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';

@@ -1,3 +1,7 @@
+// Keeps expensive record decoding off the data threads. The REST API and searches must decompress and parse batches, which would
+// delay every other client of that thread. So only small reads are decoded in place. The others go through the cluster thread to
+// one worker thread (record-worker.ts), and are rejected as `overloaded` if too many are waiting.
+
 import { failed, messageOf, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';

@@ -1,3 +1,10 @@
+// Assembles the *shard* of one data thread: the native log store for its share of the node's partitions, their replication, and
+// the group coordinators for its partitions of `__consumer_offsets`. threads/data-thread.ts calls `startShard` once.
+//
+// Requests come from the *gateways*, the client-facing halves of all data threads. Each has a *link* to this shard, which
+// consists of rings (queues in shared memory) and message ports. A *doorbell* is the eventfd that wakes the thread at the other
+// end.
+
 import type { MessagePort } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';

@@ -1,3 +1,7 @@
+// Connects one data thread's WebSocket server (ts/gateway/websocket) to its sockets, which native code owns. The sockets share
+// the thread's *fast path* with the Kafka sockets (kafka-listener.ts): native code that serves ordinary requests without calling
+// JavaScript. gateway-subsystem.ts creates one for each data thread.
+
 import { randomUUID } from 'node:crypto';
 import { accessSync, closeSync, constants, openSync } from 'node:fs';
 import { assert } from '@millrace/common/assert';

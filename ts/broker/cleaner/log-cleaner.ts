@@ -1,3 +1,7 @@
+// Log compaction for the whole node. A *pass* reads one partition's closed segments, and writes new ones without the replaced
+// records. scheduler.ts picks the partition, and native code runs the pass on a thread of pool.ts, so the data threads keep
+// serving. This file connects the two, and sets each pass's limits on memory and disk space.
+
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../../model/config/broker-config.js';

@@ -1,3 +1,10 @@
+// Schedules log compaction. A *pass* compacts the closed segments of one partition. The logs belong to *shards*, the stores of
+// the data threads, so each step is a message:
+//
+// First a *survey* asks every shard for its compacted logs and their dirty bytes. For the most urgent log, its shard then makes a
+// *plan*, which names the segments to read. A cleaner thread runs the pass. Finally the shard ends the plan, by swapping the new
+// segments in or discarding them.
+
 import type { Clock } from '@millrace/common/clock';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { CleaningPlan, PassReport } from '../../native/cleaning.js';

@@ -1,3 +1,7 @@
+// Translates the node's configuration into the settings of its *gateways*: the client-facing half of each data thread, which
+// serves Kafka, WebSocket and HTTP connections. node.ts calls it once at startup, and sends the result to every data thread. The
+// shared tables that it creates let those threads enforce quotas and login throttling together.
+
 import { formatAddress } from '@millrace/common/quantities';
 import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import { fixedLimits, fixedSettings, type GatewaySettings } from '../../gateway/settings.js';

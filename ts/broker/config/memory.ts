@@ -1,3 +1,7 @@
+// Each data thread has one *gateway*, which serves clients, and one *shard*, which stores partitions. They exchange batches,
+// requests and replies through *rings*, which are queues in shared memory. A *visitor* is a client with a limited token,
+// typically a web page.
+
 import { getHeapStatistics } from 'node:v8';
 import { layout } from '../../rpc/ring/layout.js';
 

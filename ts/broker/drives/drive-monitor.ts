@@ -1,3 +1,11 @@
+// Keeps one bad drive from taking down the node. Each drive has its own *shards* (the stores of data threads), and three watchers
+// from ../health: `DiskWatch` for free space, `DiskStall` for hung I/O, and `DriveHealth`, which combines their findings with I/O
+// errors. When a drive's state changes, this file tells its shards and the controller, so that other nodes take over its
+// partitions.
+//
+// The metadata log is mirrored on the node's drives. This file also takes a hung drive out of that set, and adds it again once it
+// has recovered.
+
 import { existsSync } from 'node:fs';
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName } from '@millrace/protocol/ids';
@@ -108,7 +116,9 @@ export class DriveMonitor {
     return (inService.length > 0 ? inService : this.#drives).some(({ stall }) => stall.isSlow);
   }
 
-  /** `undefined` for the number of a replica whose drive was not opened. */
+  /**
+   * The drive of a shard. A replica on a drive that was not opened has a shard number beyond the last, which gives `undefined`.
+   */
   driveOf(shard: number): WatchedDrive | undefined {
     return driveOfShard(this.#drives, shard);
   }
@@ -117,7 +127,7 @@ export class DriveMonitor {
     for (const { space } of this.#drives) space.start();
   }
 
-  /** Only for a node that has peers, to which it can hand its partitions. */
+  /** Starts probing the drives for hung I/O. Call it only on a node that has peers, to which it can hand its partitions. */
   watchForStalls(): void {
     this.#isWatchingStalls = true;
     for (const { stall } of this.#drives) stall.start();

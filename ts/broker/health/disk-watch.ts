@@ -1,3 +1,11 @@
+// Keeps a full disk from stopping the node. It polls a drive's free space every second. With a limit of 95 %, produce requests
+// are rejected from 95 % usage, and accepted again below 93 %.
+//
+// Another program may still take the last free byte, and consumers must then be able to commit offsets. So the node holds a
+// *reserve*: files that only occupy space (consumer-reserve.ts). It deletes one at a time when it needs room, and creates them
+// again later. One more file, the *cleaner's part*, is lent out so that the topics of offsets and transactions can still be
+// compacted.
+
 import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

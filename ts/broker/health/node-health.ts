@@ -1,3 +1,7 @@
+// Decides whether this node is ready and accepts writes. The cluster thread reports here whatever affects that: the states of the
+// drives, startup, the loss of the controller, and shutdown. This file combines them with usage figures into one `NodeHealth`,
+// and sends it to every data thread. Those serve /readyz and /metrics from it, and reject produce requests when it says so.
+
 import { type ClockStatus, clockProblems } from '@millrace/protocol/admin/cluster-status';
 import type { DiskUsage } from '@millrace/protocol/admin/node-usage';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,6 +1,10 @@
-// Each node checks the conditions every few seconds, and remembers since when each finding has held. The node that is asked for
-// the verdict checks again, and so do all others for it. A running node that does not respond is itself a problem, so "healthy"
-// always means that every node has checked.
+// Computes the cluster's *verdict* (healthy, degraded or unhealthy) for `millrace cluster status`, the console and /metrics. A
+// *condition* is a rule in conditions.ts, such as "a drive is full". A *finding* is one case in which it holds, such as one drive
+// of node 2. A finding affects the verdict only once it has lasted for its condition's grace period.
+//
+// Each node checks the conditions every five seconds, and remembers since when each finding has held. The node that is asked for
+// the verdict checks again, and asks all others to do the same. A running node that does not respond is itself a problem, so
+// "healthy" always means that every node has checked.
 
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@millrace/common/async';

@@ -1,5 +1,10 @@
 // How a request for the history is answered: every node divides its samples into the same steps, and the node that got the
 // request merges their reports.
+//
+// The *history* is the last day of throughput, latency, consumer lag and cluster events, which the nodes keep for charts
+// (node-history.ts). A *sample* has one node's figures for five seconds or a minute. A *step* is one point of a chart: an hour in
+// 120 points has steps of 30 s, each made of six samples from each node. A *gap* is a period for which a node's figures are
+// missing. A drive's *headroom* is the space left before it rejects producers.
 
 import { latencyBounds } from '@millrace/common/metrics/definitions';
 import { quantile } from '@millrace/common/metrics/rates';

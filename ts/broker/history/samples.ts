@@ -1,4 +1,8 @@
 // A node's figures over a few seconds or a minute: how they are read from its metrics, and how several samples become one.
+//
+// node-history.ts keeps a day of these samples for charts. A sample has a fixed size limit, so it lists only the busiest topics
+// and the groups with the most lag. Such a list is a *ranking*, and it is *cut* if some names did not fit. *Watched* names are
+// those whose history was requested recently, and they get a place first.
 
 import { addToCount } from '@millrace/common/collections';
 import { type MetricsBuffer, valuesIn, wordsIn } from '@millrace/common/metrics/buffer';

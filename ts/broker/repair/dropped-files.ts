@@ -1,3 +1,7 @@
+// Tells the operator about records that a replica had to truncate although they may have been acknowledged, as after an unclean
+// election. The store saves them as files in DATA/dropped. This file lists those for the metrics, the log and `millrace cluster
+// scrub`.
+
 import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Clock } from '@millrace/common/clock';
@@ -29,7 +33,7 @@ export class DroppedFiles {
     this.#onListed = onListed;
   }
 
-  /** Their topics are ids. */
+  /** The files of the last listing. The `topic` of each is a topic ID, not a name. */
   get files(): readonly DroppedFile[] {
     return this.#files;
   }

@@ -1,3 +1,10 @@
+// The entry point for finding and fixing damaged log files on one node. The *scrub* (scrubber.ts) reads every replica in the
+// background and verifies it. A *suspect* is a partition and an offset at which the scrub, or any other reader, has met possible
+// damage. repairer.ts checks each suspect, and restores the data from another node's replica.
+//
+// This file connects the two, keeps their state across restarts, and answers the requests of other nodes: to copy batches, to
+// verify a replica, and to start or describe a scrub.
+
 import type { Clock } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';

@@ -1,3 +1,7 @@
+// Verifies a replica's files in small steps, for the background scrub and for repairs. The cluster thread drives the check, but
+// each *step* runs on the shard (data thread) that holds the replica. It reads about 4 MiB at most, and returns a cursor for the
+// next one.
+
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { ScrubCursor } from '../../native/repair.js';
 import type { RepairCall, StepOutcome } from '../../shard/repair.js';

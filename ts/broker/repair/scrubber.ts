@@ -1,3 +1,9 @@
+// The *scrub* finds silent disk corruption while other replicas still have good copies. Without it, damage in old segments would
+// show only when a consumer reads them. It reports each damaged segment as a *suspect*, which repairer.ts then restores.
+//
+// A background scrub is paced to finish within `log.scrub.interval.ms`, at no less than 1 MiB/s unless the rate limit is lower.
+// It visits the replicas in the order of their keys, and remembers the last one, so it continues there after a restart.
+
 import type { Clock } from '@millrace/common/clock';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { ScrubProgress } from '@millrace/protocol/admin/scrub';

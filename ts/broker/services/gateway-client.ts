@@ -1,3 +1,7 @@
+// How a service reaches the cluster. A *service* is a built-in feature, such as the schema registry, that runs on a worker thread
+// of its own as a client of its node. It uses the ordinary SDK and REST API, but over message ports to the node's *gateways* (the
+// threads that serve clients) instead of sockets. service-clients.ts is the other end.
+
 import { randomInt } from 'node:crypto';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { MillraceError } from '@millrace/client';

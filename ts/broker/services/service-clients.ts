@@ -1,3 +1,9 @@
+// The gateway's end of its channel to each service. A *gateway* is the part of a data thread that serves clients. A *service* is
+// a built-in feature, such as the schema registry, that runs on a worker thread of its own.
+//
+// Calls go both ways. The gateway forwards clients' requests to the service, and has it started on first use. The service sends
+// its own REST requests and SDK connections back to the gateway (gateway-client.ts).
+
 import type { MessagePort } from 'node:worker_threads';
 import type { Collected } from '@millrace/common/metrics/registry';
 import { failed, type Result } from '@millrace/common/result';

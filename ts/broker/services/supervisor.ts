@@ -1,3 +1,9 @@
+// Runs the node's *services*: the schema registry, mirroring, backups, tiered storage and the job scheduler. Each has a worker
+// thread with its own heap limit, so a failure in one does not stop the node, and an unused one costs nothing. A service starts
+// at its first call, or when a topic appears that gives it work, and restarts a second after it ends.
+//
+// Each thread gets message ports to the data threads, and a copy of the *view*, the metadata by which the node routes requests.
+
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
 import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';

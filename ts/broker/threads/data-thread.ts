@@ -1,3 +1,11 @@
+// The top-level object of a *data thread*, one of the worker threads that carry a node's traffic. It has two halves. Its *shard*
+// stores some of the node's partitions (../shard-subsystem.ts). Its *gateway* serves client connections, and passes each request
+// to the shard or node that has the partition (../gateway-subsystem.ts).
+//
+// The *cluster thread*, the process's main thread, calls the public methods of `DataThread` by message: to create and delete
+// replicas (`assign`), to change leaders (`applyRoles`), to update routing (`applyView`), and for housekeeping. Most of them only
+// forward the call to one of the halves. Every five seconds, the thread reports its usage back.
+
 import { getHeapStatistics } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';

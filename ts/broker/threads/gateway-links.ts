@@ -1,3 +1,11 @@
+// Builds the gateway's end of its *link* to each shard. A *gateway* is the half of a data thread that serves clients, and a
+// *shard* is the half that stores partitions. wiring.ts has allocated the memory, and ../shard-subsystem.ts builds the other end.
+//
+// A link uses three *rings*, which are queues in shared memory: one for produced batches, one for other requests, and one for
+// replies. After writing to a ring, a thread rings the reader's *doorbell*, an eventfd. Data that is too large for a ring goes
+// through a message port. The gateway also reads recent batches straight from the shard's *hot* rings, under a *lease* that keeps
+// that memory from being reused.
+
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
 import { Semaphore } from '@millrace/common/semaphore';

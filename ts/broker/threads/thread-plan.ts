@@ -1,3 +1,7 @@
+// Works out how many shards (one per data thread) and how much memory a node uses when `--shards` or `--memory` is not given. The
+// defaults follow from the cores and the memory of the host or cgroup. Each depends on the other, so the memory is chosen first,
+// for the shards that the cores allow, and the number of shards is then fitted to that memory.
+
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { defaultMemory, defaultShards, threadMemory } from '../../model/config/sizing.js';
 import { dataDirectories } from '../../model/drives.js';

@@ -1,3 +1,11 @@
+// The scheduler of a data thread. Its components, such as the shard (log store) and the Kafka server, do not react to each event
+// separately. Each has a `tick` that handles a bounded amount of whatever is waiting, so under load many requests share one
+// round.
+//
+// Other threads pass work through *rings*, which are queues in shared memory, and wake this thread through a *doorbell*, an
+// eventfd. A *sleeper* is a source of work that must be told before the thread sleeps, so that it wakes the thread for the next
+// item.
+
 import { afterMicrotasks } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { type Doorbell, type Sleeper, Wakeup } from '../../rpc/ring/wakeup.js';
@@ -10,7 +18,9 @@ export interface Worker {
   deadlineMs?(): number | undefined;
 }
 
+/** The thread counts as quiet once no deferred callback has run for this long. */
 const quietMs = 50;
+/** After a quiet period, this many calls of `defer` run without a turn of the event loop. Later ones use `setImmediate`. */
 const immediateCallsMax = 8;
 
 /**

@@ -1,3 +1,11 @@
+// Allocates everything through which the data threads talk to each other, before they start working. node.ts calls `wire` once,
+// and sends each thread its part.
+//
+// Each data thread has a *gateway*, which serves clients, and a *shard*, which stores partitions. Every gateway has a *link* to
+// every shard, so 4 threads have 16 links. A link consists of message ports and *rings*, which are queues in shared memory. A
+// *doorbell* is an eventfd that wakes a sleeping thread, and a *lease* is a reader's claim that keeps ring memory from being
+// reused.
+
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { coordinatorMetrics } from '../../coordinator/groups/metrics.js';
@@ -35,7 +43,7 @@ export interface LinkEndWiring {
   readonly groups: MessagePort;
   /** The same for calls to transaction coordinators. */
   readonly transactions: MessagePort;
-  /** The same for calls to share partitions, and for the turns of keys. */
+  /** The same for calls to share partitions, for reads of a key, and for the turns in which clients update a contended key. */
   readonly host: MessagePort;
   /** Doorbell of the thread at the other end. */
   readonly doorbell: number;
