@@ -1,3 +1,6 @@
+// The committed offsets that the group coordinators on each shard (data thread) report every few seconds.
+// ts/broker/health/group-lags.ts compares them with the ends of the partitions to compute the consumer lag metrics.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { CommittedOffset } from '../../model/groups/group-requests.js';
 import type { GroupTopic } from './series-selector.js';
@@ -36,7 +39,10 @@ export const idlePerReport = 100;
 /** Maximum number of subscribed topics without offsets that are reported for one group. */
 export const uncommittedTopicsMax = 10;
 
-/** A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name. */
+/**
+ * Packs a group's offsets in one topic for the report. It keeps only those with the topic ID of the newest commit, because a
+ * coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name.
+ */
 export function currentOffsets(
   committed: Iterable<readonly [number, CommittedOffset]>,
 ): Pick<GroupCommits, 'topicId' | 'offsets' | 'committedAtMs'> {

@@ -1,3 +1,11 @@
+// Runs the groups of one loaded partition of `__consumer_offsets`. The state machine (machine/step.ts) does no I/O and has no
+// timers, so this file supplies both. runtime.ts passes it each request. It *steps* the group with that request, appends the
+// resulting records, and sends the responses once those are durable.
+//
+// It also enforces the memory limits, and creates the events that no client sends: a *tick* when one of a group's deadlines has
+// passed, a periodic *sweep* that expires offsets, and a notice when the topics have changed. Sweeps and assignments run in
+// slices of 2 ms, because the same thread serves produce and fetch requests.
+
 import { expiryTimeOf } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

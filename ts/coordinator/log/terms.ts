@@ -1,3 +1,10 @@
+// Starts and closes group or transaction coordinators as leaderships move. As in Kafka, the leader of a partition of
+// `__consumer_offsets` or `__transaction_state` coordinates the IDs that hash to it. Each *shard* (the store of one data thread)
+// calls `lead` with the partitions that it leads, whenever they change.
+//
+// A *term* is one such partition in one leader epoch, and its *runtime* is the coordinator object. A *handle* is the shard's
+// number for an open partition, and is negative if it is not open.
+
 import type { CoordinatorLog } from '../../model/groups/group-ports.js';
 import type { PartitionRoute } from '../../model/ports.js';
 import type { Unavailable } from './loader.js';

@@ -1,3 +1,7 @@
+// The interface of the server-side partition assignors of KIP-848 consumer groups and of share groups. ../modern/target.ts calls
+// one when a group's members or topics change. Its result is the *target assignment*: the partitions that each member should end
+// up with. An assignor is a generator (`Stepwise`), so that a large group's computation can pause and not block its thread.
+
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
 

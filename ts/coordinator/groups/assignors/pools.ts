@@ -1,3 +1,9 @@
+// The first step of every assignor: it groups the topics by their subscribers, so that the assignor can treat each such *pool* as
+// one flat list of partitions. Say members A and B subscribe to `orders` and `users`, and B also to `audit`. That gives two
+// pools: `audit` for B, and `orders` with `users` for A and B.
+//
+// The functions are generators that yield now and then, so that a large group does not block its thread.
+
 import { appendTo } from '@millrace/common/collections';
 import { isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';

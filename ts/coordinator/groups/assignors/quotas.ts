@@ -1,5 +1,9 @@
 // Decides how many partitions of each pool each subscriber gets. Working on counts first means that a partition moves only if
 // its owner's final count is lower than before, however many steps the balancing took.
+//
+// This is the balancing step of uniform.ts. A *pool* is all topics that have the same subscribers (pools.ts), and a *quota* is
+// one member's number of partitions in one pool. Partitions go to the members with the lowest totals first: with totals of 1, 2
+// and 6, three more partitions give 3, 3 and 6.
 
 import { isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
 

@@ -1,3 +1,10 @@
+// The default assignor of KIP-848 consumer groups. It works in three steps. pools.ts groups the topics that have the same
+// subscribers into *pools*. quotas.ts decides how many partitions of each pool each member gets, which is its *quota*. This file
+// then picks the actual partitions: a member keeps its previous ones up to its quota, and the rest go to the members that gain
+// some.
+//
+// If A and B have 3 partitions each and C joins, the quotas are 2, 2 and 2. A and B each give up one, and C gets both.
+
 import { assert } from '@millrace/common/assert';
 import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Assignor, AssignorMember } from './assignor.js';

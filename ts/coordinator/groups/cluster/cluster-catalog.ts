@@ -1,3 +1,9 @@
+// What the group coordinators on one data thread know about the cluster: the topics with their partition counts, the groups'
+// configs, and the topics that match each subscribed regular expression (regex-matches.ts). The thread passes each metadata
+// change to `apply`. The coordinators are then notified, and assign partitions again where needed.
+//
+// A principal's *view* is the set of topics that its ACLs let it describe. Its regular expressions match only those.
+
 import type { Clock } from '@millrace/common/clock';
 import type { TopicId } from '@millrace/protocol/ids';
 import { isCoordinatorTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
@@ -49,7 +55,7 @@ export class ClusterCatalog implements GroupCluster {
     );
   }
 
-  /** Takes the principals' views from this authorizer. Call it before the first group is loaded. */
+  /** Makes this authorizer decide which topics each principal may describe. Call it before the first group is loaded. */
   follow(authorizer: Authorizer): void {
     this.#authorizer = authorizer;
     authorizer.onChange(() => this.#regexes.updateViews());

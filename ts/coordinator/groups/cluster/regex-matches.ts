@@ -1,3 +1,10 @@
+// Resolves the regular expressions with which members of KIP-848 consumer groups subscribe. Clients choose the expressions, and a
+// cluster may have very many topics, so matching runs in the background in slices of 2 ms, and its results are cached.
+// cluster-catalog.ts owns one instance for each data thread.
+//
+// Topic names are kept in order of creation, and each expression has a cursor into that list. A *pass* moves the cursor to the
+// end, and then publishes the matches. An expression's *view* is the set of topics that its subscriber's ACLs let it describe.
+
 import type { Clock } from '@millrace/common/clock';
 import { compileTopicRegex } from '@millrace/common/linear-regex';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';

@@ -1,3 +1,7 @@
+// Builds the read-only views of a group: the responses to Kafka's ListGroups and DescribeGroups, and an *overview* that has one
+// shape for every type of group. A *classic* group uses JoinGroup and SyncGroup. A *modern* one is a KIP-848 consumer group or a
+// share group, which ../modern/describe.ts describes.
+
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { GroupOverview } from '../../../model/groups/group-members.js';
 import type { DescribedGroup, ListedGroup, ListRequest } from '../../../model/groups/group-requests.js';

@@ -1,3 +1,9 @@
+// The in-memory state of one group on its coordinator. `stored` is the part that is written to `__consumer_offsets`. The rest,
+// such as deadlines and waiting requests, is rebuilt when a coordinator *replays* that log after a start or a failover. step.ts
+// applies events to a group, and rebalance.ts has the diagram of the classic states.
+//
+// A *modern* group is a KIP-848 consumer group or a share group, as opposed to a classic group.
+
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
 import type { RunningAssignment, Session } from '../modern/state.js';
@@ -48,7 +54,10 @@ export interface Group {
   readonly members: Members;
   readonly pending: PendingIds;
   readonly sessions: Map<string, Session>;
-  /** When each request server's running requests are abandoned, in the order of their last commits. See request-progress.ts. */
+  /**
+   * For each server of a request/reply group, the monotonic time at which the requests that it runs count as abandoned. The
+   * entries are in the order of the servers' last commits. See request-progress.ts.
+   */
   readonly servers: Map<string, number>;
   /** Monotonic time of the replay that restored the group. */
   loadedAtMs: number;

@@ -1,3 +1,11 @@
+// JoinGroup for classic groups. step.ts calls `join`, which validates the request and then tells four cases apart:
+//
+// A new member first gets `member-id-required` with an ID to join with (KIP-394), unless its client is too old for that. A new
+// static member is added at once. A known member starts a rebalance, or gets its last response again if nothing has changed. A
+// static member that has restarted takes its predecessor's place (KIP-345).
+//
+// A request that takes part in a rebalance gets no response here. It waits until rebalance.ts starts the next generation.
+
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { GroupProtocol, JoinRequest } from '../../../model/groups/group-requests.js';
 import type { Group, RequestId } from './group.js';

@@ -1,3 +1,10 @@
+// A group's committed offsets: Kafka's OffsetCommit, TxnOffsetCommit, OffsetFetch and OffsetDelete, and the cleanup after a topic
+// is deleted. step.ts calls these functions. They only collect records and responses in the `StepContext`, and ../serving.ts
+// sends each response once the records are durable.
+//
+// An offset that is committed in a transaction is *pending* until the transaction's marker arrives (pending-offsets.ts). A
+// *modern* group is a KIP-848 consumer group or a share group.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { GroupError } from '../../../model/groups/group-errors.js';

@@ -1,3 +1,8 @@
+// Holds the offsets from TxnOffsetCommit until their transactions commit or abort. Each group's `StoredGroup` has one instance.
+//
+// The order of the records decides, and not that of the markers. Say producer A writes offset 10 for a partition, and producer B
+// then writes 20. If B commits first, the offset becomes 20, and A's 10 is dropped, so A's later commit changes nothing.
+
 import type { OffsetRecord } from '../records/record.js';
 
 interface PendingOffset {

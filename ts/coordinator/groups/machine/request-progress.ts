@@ -15,6 +15,10 @@
 //    is lost, repeated or late can therefore repeat a request, but cannot skip one.
 // 3. Only the partition's owner moves `next`, or its previous owner until a successor has read it.
 // 4. The metadata fits in `offset.metadata.max.bytes`. If the list would not, `next` stays behind.
+//
+// This serves Millrace's request/reply feature (docs/request-reply.md). There, a *request* is a record in a topic, and a *server*
+// is a member of a consumer group that runs many of them at once. A single committed offset cannot say which of those have
+// finished, so servers send `commitProgress` instead.
 
 import { appendTo } from '@millrace/common/collections';
 import { failed, ok } from '@millrace/common/result';

@@ -1,3 +1,7 @@
+// How groups and their offsets end: Kafka's DeleteGroups, and the periodic *sweep* that applies `offsets.retention.minutes`. It
+// also corrects the stored timestamps after the wall clock has jumped forward, which would otherwise expire offsets that are
+// still fresh. step.ts calls all three. A *modern* group is a KIP-848 consumer group or a share group.
+
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { CommittedOffset } from '../../../model/groups/group-requests.js';
 import { type Group, hasMembers } from './group.js';

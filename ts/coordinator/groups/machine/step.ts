@@ -1,3 +1,10 @@
+// The entry point of a group's state machine. `step` applies one event to one group: a client's request, a timer tick, a
+// transaction marker or a change of the topics. It does no I/O. It changes the group in memory, and returns the records to append
+// to `__consumer_offsets` and the responses to send once those are durable. ../serving.ts does both.
+//
+// The first part of the file has the timeouts, LeaveGroup and Heartbeat of classic groups. The second passes every event to its
+// handler. A *modern* group is a KIP-848 consumer group or a share group, and its handlers are in ../modern and ../share.
+
 import { failed } from '@millrace/common/result';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { GroupError } from '../../../model/groups/group-errors.js';

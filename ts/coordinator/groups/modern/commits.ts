@@ -1,3 +1,9 @@
+// Fences stale members of a KIP-848 consumer group when they commit or fetch offsets. ../machine calls these checks, and stores
+// the offsets. `ModernState` is the state of such a group, or of a share group, which has no committed offsets.
+//
+// Say a member got partition 0 in epoch 3 and partition 1 in epoch 5, and is now in epoch 5. A commit with epoch 4 is accepted
+// for partition 0. One that includes partition 1 is rejected, because another member may have owned that in between.
+
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { CommitRequest, FetchOffsetsRequest } from '../../../model/groups/group-requests.js';

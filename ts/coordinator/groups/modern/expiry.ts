@@ -1,3 +1,9 @@
+// The timers of a *modern* group, which is a KIP-848 consumer group or a share group, and their restart after a coordinator has
+// loaded its log. ../machine/step.ts calls both.
+//
+// A member is removed if its session times out, or if it does not take the step that it *owes* in a rebalance, such as revoking
+// partitions, within its rebalance timeout. A *poll* is a waiting request for a change of the member's assignment (polls.ts).
+
 import type { StepContext } from '../machine/step-context.js';
 import { expectStep, removeMembers, renewSession } from './membership.js';
 import { endPoll } from './polls.js';

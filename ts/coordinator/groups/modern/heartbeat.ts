@@ -1,3 +1,10 @@
+// The one request with which a member of a *modern* group, a KIP-848 consumer group or a share group, joins, stays and leaves.
+// Its member epoch says which: 0 joins, -1 leaves, -2 is a static member that will return, and a positive one continues.
+//
+// A heartbeat is first checked against the member's identity, its epoch and the limits. membership.ts then stores the member's
+// subscription, which may lead to a new target assignment. reconcile.ts moves the member one step towards its target, and the
+// response carries its partitions if they have changed.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Principal } from '@millrace/protocol/security/principal';
 import {
@@ -139,6 +146,9 @@ function accept(context: StepContext, modern: ModernState, request: ConsumerHear
   return ok({ memberId, memberEpoch, ...context.timingOf(modern.type), assignment });
 }
 
+/**
+ * Whether the request has all of its optional fields. A client sends those after an error, and then needs its assignment again.
+ */
 function isFull({ type }: ModernState, { topics, regex, rebalanceTimeoutMs, owned }: ConsumerHeartbeat): boolean {
   return (topics ?? regex) !== undefined && (type === 'share' || (rebalanceTimeoutMs !== undefined && owned !== undefined));
 }

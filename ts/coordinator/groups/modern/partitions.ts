@@ -1,3 +1,7 @@
+// Set operations and conversions for the partitions of a group's member. They come in three forms. `HeldPartitions` maps a topic
+// ID and a partition to the member epoch in which the member received it. `Assignment` has only sorted partition numbers by topic
+// ID. `NamedPartitions` adds the topic's name, for responses.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { NamedPartitions, TopicPartitions } from '../../../model/groups/group-members.js';

@@ -4,7 +4,10 @@ import type { StepContext } from '../machine/step-context.js';
 import { canAdvance } from './reconcile.js';
 import type { ModernState, Session } from './state.js';
 
-// Long polls, with which a gateway learns when to heartbeat for a WebSocket member.
+// Long polls that make rebalances fast for WebSocket consumers. In KIP-848, a member learns of a new assignment only at its next
+// heartbeat, which may be seconds away. For a WebSocket member, the node that serves its connection sends the heartbeats, and
+// keeps one `awaitChange` request waiting here. That request ends as soon as a heartbeat would change the member's assignment or
+// epoch. Its response is only a *hint* to send one, so it need not wait for any record to be durable.
 
 export function awaitChange(context: StepContext, requestId: RequestId, request: AwaitChangeRequest): void {
   const { memberId, memberEpoch, waitMs } = request;

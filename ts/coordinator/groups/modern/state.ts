@@ -1,3 +1,10 @@
+// The state of a *modern* group: a KIP-848 consumer group or a share group, whose assignment the coordinator computes.
+//
+// It mirrors the group's keys in `__consumer_offsets`. The group has two: its epoch, and the epoch for which its assignment was
+// computed. Each member has three: `member` is its subscription, `target` is the partitions that it should end up with
+// (target.ts), and `current` is those that it holds now (reconcile.ts). `apply` is the only way to change them, both while
+// serving and while loading the log.
+
 import { addToCount } from '@millrace/common/collections';
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';

@@ -1,3 +1,10 @@
+// Resolves the subscriptions of a KIP-848 consumer group or a share group to actual topics, and estimates the work of assigning
+// them. target.ts and limits.ts use it.
+//
+// A subscription is a list of topic names, a regular expression, or both. An expression matches only within its subscriber's
+// *view*, the topics that its ACLs let it describe, and is resolved in the background. A *pool* is all topics that have the same
+// subscribers (../assignors/pools.ts).
+
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupCluster, TopicSummary } from '../../../model/groups/group-cluster.js';
 import type { TopicView } from '../../../model/security/authorizer.js';

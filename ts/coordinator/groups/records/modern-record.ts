@@ -1,3 +1,7 @@
+// The decoded records that a *modern* group, which is a KIP-848 consumer group or a share group, keeps in `__consumer_offsets`.
+// The group has two keys for its epochs. Each member has three: its metadata, its target assignment and its current assignment.
+// modern-codec.ts converts them to and from Kafka's formats.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ModernGroupType } from '../../../model/groups/group-members.js';

@@ -1,3 +1,8 @@
+// A *share partition* is one partition as consumed by one share group (KIP-932). Its state is the next offset to deliver, and the
+// *unfinished* ranges below that, each with its delivery count. Records that wait out a long delay can be *parked*: they move
+// into *pages*, which are further records of this type, so that the main record stays small. The leader epoch, state epoch and
+// version fence outdated writers (../share/share-state.ts).
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { int8, int32, int64, rows, string, topicId } from '@millrace/protocol/kafka/field';
 import { isOffset, type Offset } from '@millrace/protocol/offset';

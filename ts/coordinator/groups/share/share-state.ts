@@ -1,5 +1,9 @@
 // The coordinator's side of share partitions. It stores what a partition's leader writes, and decides only which leader may
 // write: opening a state, or resetting it, gives it a new state epoch, and that fences the previous writer.
+//
+// A *share partition* is one partition as consumed by one share group (KIP-932). The partition's leader hands out its records and
+// tracks which are unfinished. It saves that state here, in the group's part of `__consumer_offsets`, so that the next leader can
+// continue. A *page* is a further record, in which the leader has *parked* unfinished records that wait out a delay.
 
 import { failed, ok } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';

@@ -1,3 +1,11 @@
+// The coordinator's in-memory copy of how far one share group (KIP-932) has come in each partition. share-state.ts changes it,
+// and the admin API and the lag metrics read it.
+//
+// A partition's state is the next offset to deliver, and the *unfinished* ranges below that. With a next offset of 100 and the
+// unfinished range 40 to 42, the start offset is 40, and every other record below 100 is done. An unfinished record is
+// *postponed* while it waits out a delay, and *archiving* until its dead letter is written. Postponed records can be *parked* in
+// *pages*, which are stored separately so that the partition's own record stays small.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
