@@ -174,7 +174,8 @@ export class ShardMover {
       this.isDiskFull || this.failedShards.has(to) ? undefined : await handOver(from, { step: 'release', partition: name });
     if (!this.isMoving) return { shard: from };
     if (released?.ok !== true) {
-      const reason = released === undefined ? `shard ${to} has failed` : (released.error.message ?? released.error.error);
+      const refusal = this.isDiskFull ? 'the disk is full' : `shard ${to} has failed`;
+      const reason = released === undefined ? refusal : (released.error.message ?? released.error.error);
       onShardMoveFailed({ topic: topic.name, partition, nodeId: this.layout.nodeId, shard: from }, reason);
       return { shard: from };
     }

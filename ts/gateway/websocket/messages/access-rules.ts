@@ -1,4 +1,4 @@
-// The access rule of every WebSocket request. The table's type has a required field for each, and table.ts applies the rule
+// The access rule of every WebSocket request. The table's type has a required field for each, and dispatch.ts applies the rule
 // before it starts a handler. test/e2e/security/web-matrix.test.ts checks every row against a running node.
 
 import { topicIdOf } from '@millrace/protocol/ids';
