@@ -1,3 +1,6 @@
+// The cluster level of Millrace's own small Kafka client: it fetches metadata and finds the leaders of partitions. Mirrors use it
+// to read the cluster that they copy, and `millrace load` to drive a cluster. In both cases that cluster is called the source.
+
 import type { Clock } from '@millrace/common/clock';
 import { type Address, formatAddress, parseAddress } from '@millrace/common/quantities';
 import type { TopicId, TopicPartition } from '@millrace/protocol/ids';

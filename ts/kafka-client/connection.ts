@@ -1,3 +1,9 @@
+// One connection of Millrace's own small Kafka client, which mirrors and `millrace load` use. The "source" is the Kafka cluster
+// at the other end.
+//
+// Before its first request, the connection asks for the broker's API versions and logs in with SASL. Requests go out in call
+// order, and each response belongs to the oldest request in flight. There is no reconnection: the caller opens a new connection.
+
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Clock } from '@millrace/common/clock';

@@ -1,3 +1,6 @@
+// Splits the bytes that a Kafka broker sends into responses, for connection.ts. Each response is a frame: a big-endian 32-bit
+// size, followed by that many bytes. In the error messages, "it" is the broker.
+
 const prefixSize = 4;
 const frameSizeMax = 128 * 2 ** 20;
 /**

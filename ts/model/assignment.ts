@@ -1,3 +1,7 @@
+// The messages with which the control plane tells a shard which partitions to store. A shard is the part of a node's storage that
+// one thread owns. It answers with a handle for each partition: its own number for it, which later requests use.
+// ts/shard/assignment-handler.ts applies the assignments. Who leads a partition is sent separately (replication.ts).
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { CompactionSettings, CompleteSettings, KeyIndexSetting, TieringSettings } from './config/topic-settings.js';
@@ -12,7 +16,7 @@ export interface HostedPartition extends PartitionName {
   readonly compaction?: CompactionSettings;
   /** Absent unless the topic has tiered storage. */
   readonly tiering?: TieringSettings;
-  /** See `keyIndexOf`. */
+  /** Whether the replica keeps an index of its records by key. Absent until a setting or a read by key has decided that. */
   readonly keyIndex?: KeyIndexSetting;
 }
 

@@ -40,7 +40,7 @@ export function partitionStatus(topic: TopicRoute, route: PartitionRoute): Parti
 
 /** Counts the partitions for which `isIncluded` is true. */
 export function countPartitions(view: ClusterView, isIncluded: (route: PartitionRoute) => boolean = () => true): PartitionCounts {
-  // Leaders are moved on purpose meanwhile.
+  // While a link between nodes is failing, leaders are moved on purpose, so none counts as being off its preferred replica.
   const hasFailingLink = view.nodes.some(({ failingLinks }) => failingLinks !== undefined);
   const counts = { partitions: 0, underReplicated: 0, underMinIsr: 0, offline: 0, notOnPreferredLeader: 0 };
   for (const topic of view.topics()) {
@@ -154,7 +154,7 @@ function worstPartitions(topics: readonly TopicRoute[]): ClusterStatus['unhealth
   return found;
 }
 
-/** A sentence for each failing link. More than three of one node share a sentence. */
+/** Describes each failing link between two nodes in a sentence. A node with more than three gets one sentence per symptom. */
 export function linkProblems(nodes: Iterable<ClusterView['nodes'][number]>): readonly string[] {
   return [...nodes].flatMap(({ nodeId, failingLinks = [] }) =>
     Array.from(

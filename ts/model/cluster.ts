@@ -39,7 +39,7 @@ export interface ClusterNode {
   readonly state: NodeState;
   /** Set while the node is being drained or removed. */
   readonly departure?: Departure;
-  /** Absent if there are none. They outlast a restart. */
+  /** The nodes that this node cannot reach. Absent if there are none. The list outlasts a restart. */
   readonly failingLinks?: readonly FailingLink[];
   readonly isDiskFull?: boolean;
   readonly rack?: string | undefined;

@@ -1,3 +1,6 @@
+// Decodes the batches of a coordinator's internal topic, such as `__consumer_offsets`, into records and transaction markers. A
+// coordinator loads its state from them (ts/shard/internal-log.ts), and a restore reads a backup's group offsets from them.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';

@@ -1,3 +1,14 @@
+// The interfaces between a node's subsystems. ts/broker supplies the real implementations, and simulators supply fakes. Every
+// completion callback is called exactly once, on the caller's thread, and never before the call that received it has returned.
+//
+// Most of them are what a gateway needs. A gateway serves the client connections of one thread, and a shard stores the partitions
+// of one thread. A gateway finds a partition's route in its `ClusterView`, and then calls that shard's `ShardPort` with the
+// handle from the route: the shard's own number for the partition. The calls travel through rings, which are queues in shared
+// memory.
+//
+// A file region is a byte range of a segment file that a socket can send with `sendfile`. A lease keeps those bytes unchanged
+// until it is released. A visitor is a client with a limited token, typically a web page, whose records the node does not trust.
+
 import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
@@ -88,7 +99,7 @@ export interface TopicRoute {
   readonly rules: ProduceRules;
   /** Absent for `events`. */
   readonly kind?: DescribedKind;
-  /** See `losesRows`. */
+  /** Present if retention can delete the latest record of a key, although the topic does not ask for its keys to expire. */
   readonly losesRows?: true;
   /** Present if the topic sets `min.insync.replicas=1` itself, which says that a single replica is intended. */
   readonly acceptsOneReplica?: true;
@@ -98,9 +109,9 @@ export interface TopicRoute {
   readonly deleteRetentionMs?: number;
   readonly compactionLagMs?: number;
   readonly keyTtlMs?: number;
-  /** See `isMirror` in topic-settings.ts. */
+  /** Present if the topic is the read-only copy that a link mirror keeps of another cluster's topic. */
   readonly isMirror?: true;
-  /** See `keyIndexOf`. */
+  /** Whether replicas keep an index of their records by key. Absent until a setting or a read by key has decided that. */
   readonly keyIndex?: KeyIndexSetting;
   /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */
   readonly minInSyncReplicas: number;
@@ -178,7 +189,7 @@ export interface KeyQuery {
 }
 
 export interface KeyRead extends CompactionBounds {
-  /** Every wanted record below their `next`, in memory that stays valid. If absent, the caller must read the log at `from`. */
+  /** The batches with every wanted record below `batches.next`. Their memory stays valid. If absent, read the log at `from`. */
   readonly batches?: Batches | undefined;
   /** Without batches: the record at `from` is wanted, and no other near it. */
   readonly isIsolated: boolean;

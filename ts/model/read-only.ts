@@ -1,6 +1,12 @@
+// Tells from a leader epoch whether a partition is read-only. Mirrors, restores and services write to such partitions by import:
+// an append of batches that keep their offsets.
+//
 // A read-only partition accepts imports instead of producers' batches. Its leader epoch says so: epochs alternate between
 // writable and read-only ranges, and a change of `read.only` moves the partition to the next range. The store therefore needs no
 // setting, and every stored batch shows whether it was imported.
+//
+// Each range has 2^22 epochs. Say a writable partition is in epoch 7 when `read.only` is set. Its next epoch is 4,194,304, the
+// first read-only one. When it becomes writable again, it continues at 8,388,608.
 
 import { isServiceTopic } from '@millrace/protocol/internal-topics';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';

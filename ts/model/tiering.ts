@@ -1,4 +1,8 @@
 // What shards and the tier service (ts/services/tiering) say to each other. docs/internals/tiered-storage.md has the rules.
+//
+// A shard stores partitions on the node's disk, and the tier service copies their sealed segments to an S3 bucket. The service
+// periodically takes a survey, which asks each shard for the state of its tiered logs, and then tells the shards what the bucket
+// holds. A shard calls the service for offsets that are no longer on disk.
 
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -21,7 +25,7 @@ export interface Leadership extends PartitionName {
 /** The log of a tiered partition on its leader's disk. */
 export interface LocalLog extends Leadership {
   readonly settings: TieringSettings;
-  /** The expiry time (clock.ts) at the survey. */
+  /** The time against which retention measures the age of records (`expiryTimeOf` in clock.ts), as of the survey. */
   readonly wallMs: number;
   readonly start: number;
   readonly lastStable: number;

@@ -1,3 +1,7 @@
+// The requests and responses of the transaction coordinator, independent of the client's protocol, and the interfaces through
+// which a gateway calls the coordinator and the coordinator writes markers. As in Kafka, each transactional ID belongs to one
+// partition of `__transaction_state`, and that partition's leader is its coordinator.
+
 import type { Result } from '@millrace/common/result';
 import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,3 +1,7 @@
+// Converts a topic's configs, which are strings under Kafka's names, into the typed settings that the storage code uses: those of
+// the log, of compaction and of tiered storage. A config that the topic does not set takes the cluster's default. The file also
+// lists the configs that a mirror copies from another cluster.
+
 import type { MirrorMode } from '@millrace/protocol/admin/mirror';
 import {
   effectiveConfig,
@@ -112,7 +116,7 @@ export interface RetentionLimits {
   readonly size: number;
 }
 
-/** The configs of a topic with tiered storage. They are not stored either. */
+/** The configs of a topic with tiered storage. Unlike `TopicSettings`, they are not stored with the log. */
 export interface TieringSettings {
   readonly retention: RetentionLimits;
   readonly localRetention: RetentionLimits;
@@ -146,7 +150,7 @@ export function areSameSettings(a: CompleteSettings, b: CompleteSettings): boole
   return (Object.keys(logDefaults) as (keyof CompleteSettings)[]).every((key) => a[key] === b[key]);
 }
 
-/** Whether a link mirror writes the topic, or has done so and was not promoted. */
+/** Whether the topic is the read-only copy that a link mirror keeps of another cluster's topic. A promotion ends that. */
 export const isMirror = (configs: TopicConfigs) => configs['mirror.link'] === 'true' && configs['read.only'] === 'true';
 
 const dataConfigs: readonly TopicConfigKey[] = [
@@ -165,7 +169,8 @@ const dataConfigs: readonly TopicConfigKey[] = [
 
 /**
  * The configs that a mirror takes from its source: those that describe the data. Durability, replication, throttles and tiering
- * belong to each cluster. An aggregate produces old records, which the further configs of a link would reject or change.
+ * belong to each cluster. A link imports the source's batches unchanged, and takes more configs. An aggregate produces the old
+ * records again, and those further configs would reject or change them.
  */
 export const copiedConfigs: Readonly<Record<MirrorMode, readonly TopicConfigKey[]>> = {
   aggregate: dataConfigs,

@@ -1,3 +1,6 @@
+// What a group coordinator needs to know about the rest of the cluster: the topics, which of them match a member's regular
+// expression, and each group's configs.
+
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupConfig } from '../config/group-config.js';

@@ -1,3 +1,9 @@
+// The two interfaces around a group coordinator: the one through which a gateway sends it clients' requests, and the one through
+// which it reads and writes its partition of `__consumer_offsets`.
+//
+// Callbacks follow the rules in ports.ts: each is called exactly once, on the caller's thread, and never before the call that
+// received it has returned.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
@@ -10,9 +16,6 @@ import type {
   ListedGroup,
   ListRequest,
 } from './group-requests.js';
-
-// Callbacks follow the rules in ports.ts: each is called exactly once, on the caller's thread, and never before the call
-// that received it has returned.
 
 /** A gateway's interface to the coordinator of one `__consumer_offsets` partition. */
 export interface GroupCoordinator {

@@ -1,4 +1,9 @@
-// How request servers commit their progress. proto/millrace/v1/request.proto describes the fields. Every type here is plain JSON.
+// How request servers commit their progress. In the SDK's request and reply, a request is a record, and the servers that answer a
+// topic's requests form a consumer group. Requests finish in any order, so one committed offset is not enough: a server reports
+// the offsets that it is running and those that it has finished. The requests of a server that stops reporting are abandoned, and
+// the partition's owner runs them.
+//
+// proto/millrace/v1/request.proto describes the fields. Every type here is plain JSON.
 
 import type { TopicId } from '@millrace/protocol/ids';
 import { isOffset, type Offset } from '@millrace/protocol/offset';

@@ -1,4 +1,7 @@
 // Protocol-independent requests and responses that acquire and acknowledge the records of share partitions.
+//
+// A share partition is one partition as consumed by one share group (KIP-932). An SDK worker is a member that uses Millrace's own
+// client, and has features that Kafka's protocol lacks, such as delays and its own session timeout.
 
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

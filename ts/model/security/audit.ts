@@ -1,3 +1,6 @@
+// The events of the audit log: logins, denied requests and administrative changes. The code that authenticates or authorizes a
+// request records them through `AuditLog`, and they are written to the topic `__audit_log`.
+
 import type { Action } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
 

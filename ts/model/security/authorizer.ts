@@ -1,3 +1,7 @@
+// The interface through which every protocol asks whether a principal may perform an action, such as writing to a topic. The
+// answer depends on the ACLs and the super users. A token can also have a scope: a list of entries that limits what its holder
+// may do.
+
 import type { Failure } from '@millrace/protocol/errors';
 import type { Action } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';

@@ -1,4 +1,6 @@
-// The record keys that the scope of a token allows.
+// The record keys that the scope of a token allows. A scope is a list of entries, each of which permits one operation on a
+// resource. An entry for a topic can be limited to some keys or key prefixes, so that a web page reads only `cart/alice`, for
+// example. Several entries for one topic add up, and one without a limit allows every key.
 
 import { byteString, type KeySet, keySetOf, parseKeySet } from '@millrace/protocol/record-filter';
 import { coversName, impliesOperation, wildcard } from '@millrace/protocol/security/acl';

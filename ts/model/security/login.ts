@@ -1,3 +1,9 @@
+// The interface through which Kafka, WebSocket and HTTP connections log in. ts/security/authenticator.ts implements it.
+//
+// A token's scope is a list of entries that limits what its holder may do. A visitor is the holder of such a limited token,
+// typically a web page, and the token's subject names that end user. A rule set is stored in the cluster, and turns the claims of
+// a token into a scope.
+
 import type { Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
