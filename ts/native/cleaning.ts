@@ -1,3 +1,7 @@
+// The calls into Rust for log compaction. One compaction of a partition has three steps. The store, which owns a shard's logs,
+// makes a plan of the segments to clean. A cleaner thread then runs the pass, which writes new files without the replaced
+// records. Finally the store swaps those files into the log, which starts a new generation of it, or discards them.
+
 import { randomBytes } from 'node:crypto';
 import type { BindingStore, CleaningPlan, DirtyLog, PassLimits, PassReport } from './generated/addon.js';
 import { loadAddon } from './load.js';

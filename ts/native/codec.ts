@@ -1,3 +1,6 @@
+// The calls into Rust that work on the records of a whole batch: checksums, decompression, recompression, and the checks that a
+// produced batch must pass. `RecordProcessor` in ts/model/ports.ts describes each method of `recordWork`.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { RecordProcessor } from '../model/ports.js';
 import { type Failure, resultOf } from './failure.js';

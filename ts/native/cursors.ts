@@ -1,3 +1,6 @@
+// The types of the native code that pushes records to WebSocket subscriptions and tables, under the names that the gateway uses.
+// A cursor is one subscription's position in one partition. generated/addon.d.ts describes each type.
+
 export type {
   BindingCursors as NativeCursors,
   BindingScan as NativeScan,

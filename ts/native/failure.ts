@@ -1,3 +1,6 @@
+// Helpers for the errors of the native addon, which returns a `Failure` as a value instead of throwing it, and reports a failed
+// system call by its errno.
+
 import { constants } from 'node:os';
 import { getSystemErrorMap } from 'node:util';
 import { failed, ok, type Result } from '@millrace/common/result';

@@ -1,3 +1,10 @@
+// The TypeScript side of the fast path, on which Rust serves produce and fetch requests without running any JavaScript. The
+// decisions stay in TypeScript, which hands them over in advance.
+//
+// A policy has the settings of one topic. A grant is one connection's permission to read or write a topic, until the ACLs change.
+// An allowance is a number of bytes that has been charged to a quota, and that one connection may then move. When the fast path
+// rejects a request, TypeScript takes the rejection and writes the error response.
+
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { orThrow } from './failure.js';

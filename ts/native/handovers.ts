@@ -1,3 +1,8 @@
+// The calls into Rust for a handover: the move of a partition between two running shards of one node. The old shard releases the
+// partition, and the new one adopts it. Once the new shard's checkpoint has the partition, the old one forgets it, and the new
+// one ends the handover. ts/shard/handovers.ts makes these calls, and native/src/storage/handover.rs explains why a crash is
+// safe.
+
 import type { Result } from '@millrace/common/result';
 import type { PartitionName } from '@millrace/protocol/ids';
 import { type Failure, resultOf } from './failure.js';

@@ -1,3 +1,6 @@
+// Reads a data directory or a segment file without a running node, for `millrace log verify` and `millrace log dump`. The scan
+// runs in native code, and this file polls it for progress and then lists the batches that it found.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';

@@ -1,3 +1,6 @@
+// The calls into Rust for key indexes. A key index is a replica's set of files that list where each key's records are, so that a
+// read of a few keys need not scan the log.
+
 import type { Batches, KeyQuery, KeyRead } from '../model/ports.js';
 import type { BindingStore, KeyRead as NativeRead } from './generated/addon.js';
 import { loadAddon } from './load.js';

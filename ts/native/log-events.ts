@@ -1,11 +1,16 @@
+// Decodes the store events that native/src/binding/event_abi.rs encodes. That file's header describes the layout.
+//
+// The store, which owns one shard's logs, reports the results of appends, reads and operations as events. One native call returns
+// many of them in a `Float64Array`, whose elements are called words: a header of 4, and then 10 for each event. An event starts
+// with its kind, which is an index into `deliveries`. Error codes are indexes too, so the lists here must keep Rust's order.
+// `partition` is always the store's handle for a partition, and not Kafka's partition number.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import { errors } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
 import type { LogMarker } from '../model/groups/group-ports.js';
 import { errnoText, isNoSpace, isOutOfFiles } from './failure.js';
 import { decodeFileRegion, type FileRegion } from './slices.js';
-
-// Decodes the store events that native/src/binding/event_abi.rs encodes. That file's header describes the layout.
 
 export const headerWords = 4;
 export const eventWords = 10;

@@ -1,3 +1,14 @@
+// The TypeScript wrapper of the Rust storage engine. `DataDirectory` locks and recovers a data directory. `LogStore` is one
+// shard's part of it: the partitions that one thread owns. A partition is named by its handle, the store's own number for it, so
+// a parameter called `partition` is a handle and not Kafka's partition number.
+//
+// The store is asynchronous. The caller starts an operation with a request id of its own choice, and calls `tick`, which does one
+// bounded round of work. The result arrives from that tick or a later one, as an event with the same id (log-events.ts).
+//
+// Most produced batches do not pass through this file. They reach the store through rings, which are queues in shared memory, and
+// a read of recent batches returns slices of that memory (slices.ts). Frequent calls exchange their numbers in a `Float64Array`,
+// whose elements are called words.
+
 import { randomBytes } from 'node:crypto';
 import { assert } from '@millrace/common/assert';
 import { expiryTimeOf } from '@millrace/common/clock';
@@ -385,9 +396,8 @@ export class LogStore {
   }
 
   /**
-   * Reads whole batches, starting with the one that contains `offset` and ending below `limit` and the high watermark.
-   * Returns at most `sizeMax`
-   * bytes, but at least one batch.
+   * Reads whole batches, starting with the one that contains `offset` and ending below `limit` and the high watermark. Returns at
+   * most `sizeMax` bytes, but at least one batch.
    */
   read(
     partition: number,

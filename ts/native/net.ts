@@ -1,3 +1,10 @@
+// The TypeScript wrapper of the Rust socket layer, which carries Kafka and WebSocket connections instead of `node:net`. Rust
+// accepts connections, handles TLS and splits the input into frames: Kafka requests or WebSocket frames. A tick is one round of
+// that work, and reports its results as events (net-abi.ts).
+//
+// Events, commands and output cross the boundary in `Float64Array`s, whose elements are called words. The fast path
+// (fast-path.ts) serves some requests wholly in Rust, and those never become frame events.
+
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ClientAuth } from '../model/config/tls-config.js';
@@ -493,8 +500,8 @@ export class Net {
   }
 
   /**
-   * Reports what JavaScript has in flight for a WebSocket client. The fast path starts none of the client's messages until
-   * the state is `nothing`.
+   * Reports what JavaScript has in flight for a WebSocket client. The fast path starts none of the client's messages until the
+   * state is `idle`.
    */
   setSlowPathState(connection: number, state: SlowPathState): void {
     this.#command(slowPathStates[state], connection);

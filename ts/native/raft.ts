@@ -70,6 +70,7 @@ export class Consensus {
     this.#native.guardVotes(waitTicks);
   }
 
+  /** Ends the wait of `guardVotes`, because that voter has every committed entry that this node's disk may have lost. */
   addWitness(member: number): void {
     this.#native.addWitness(member);
   }
@@ -105,6 +106,7 @@ export class Consensus {
     return this.#native.join(member) ?? undefined;
   }
 
+  /** Forgets a leader that is known to be dead. Otherwise this node would ignore vote requests for an election timeout. */
   forgetLeader(): void {
     this.#native.forgetLeader();
   }

@@ -1,3 +1,8 @@
+// The TypeScript wrapper of replication, which runs in Rust (native/src/replication). A link is a connection between a shard of a
+// follower and a shard of a leader, and carries all the partitions that the two share. ts/shard/replication.ts opens the
+// connections and hands them over with `adopt`. It also logs the notices, which report events such as a failed link or a
+// truncation.
+
 import { assert } from '@millrace/common/assert';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { WhenFull } from '../model/replication.js';

@@ -1,3 +1,6 @@
+// The calls into Rust that set up a ring: a queue in shared memory from one or more producer threads to one consumer thread.
+// ts/rpc/ring/layout.ts shows its layout, and `RingShape` in ts/rpc/ring/memory.ts describes the sizes.
+
 import { orThrow } from './failure.js';
 import type { BindingDoorbell, BindingRingWriter } from './generated/addon.js';
 import { loadAddon } from './load.js';

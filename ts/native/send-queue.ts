@@ -1,3 +1,9 @@
+// Collects the output of all WebSocket connections of a thread, so that one native call can send it.
+//
+// Each piece of output is a row of five numbers: its kind, connection, source, position and size. A small piece is copied to
+// `scratch`, and has the source 0. A larger one is sent in place, and the source -N stands for `views[N - 1]`. For a file region,
+// the source is the number of the file.
+
 import type { FileLocation } from '../model/ports.js';
 import { postKind, Rows } from './net-abi.js';
 
@@ -5,7 +11,7 @@ import { postKind, Rows } from './net-abi.js';
 const copiedSizeMax = 1024;
 const scratchSize = 256 << 10;
 
-/** The WebSocket output for the next `Net.post`, in the order queued. */
+/** The WebSocket output for the next `Net.sendBuffered`, in the order queued. */
 export class SendQueue {
   readonly rows = new Rows(5);
   readonly scratch = new Uint8Array(scratchSize);
@@ -14,7 +20,7 @@ export class SendQueue {
   /** Total bytes of small messages copied so far. */
   copiedSize = 0;
 
-  /** The parts must stay unchanged until `Net.post` returns. */
+  /** The parts must stay unchanged until `Net.sendBuffered` returns. */
   send(connection: number, parts: readonly Uint8Array[]): void {
     for (const part of parts) {
       const isCopied = part.length <= copiedSizeMax && this.#scratchUsed + part.length <= scratchSize;

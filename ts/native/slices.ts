@@ -1,3 +1,7 @@
+// The two forms in which the store returns batches without copying them, and their decoders. Recent batches are still in a ring,
+// the queue in shared memory through which they reached the store. Older ones can be sent from their segment file with
+// `sendfile`. In both cases the reader holds a lease: a claim that keeps the bytes from being overwritten or removed.
+
 /** A whole batch in ring memory. Other threads read it under a lease at `position`. */
 export interface HotSlice {
   readonly ring: number;

@@ -1,3 +1,7 @@
+// Fetches the tails of partitions from the store, for readers that have caught up. A tail is the batches between a reader's
+// position and the high watermark. They are normally still in a ring, the queue in shared memory through which they reached the
+// store, so the result only says where they are. ts/shard/tails.ts passes that on to the gateways.
+
 import { assert } from '@millrace/common/assert';
 import type { BindingStore } from './generated/addon.js';
 import { decodeSlice, type HotSlice, logSliceWords } from './slices.js';

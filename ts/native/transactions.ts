@@ -1,3 +1,10 @@
+// The calls into Rust for the transaction state of a shard's partitions: which records a `read_committed` read may return, which
+// transactions are open, and the verification of KIP-890.
+//
+// Before a producer's first transactional batch, the leader asks the coordinator whether the transaction includes the partition.
+// `beginVerification` returns a guard, a number that identifies this check, and `confirmVerification` presents it afterwards. If
+// a marker has ended the transaction in between, the guard is void, so a late batch cannot open the transaction again.
+
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { offset } from '@millrace/protocol/offset';

@@ -1,3 +1,6 @@
+// Lets one thread wake another through Node's event loop. A doorbell is an eventfd with a flag. A thread that has run out of work
+// watches its doorbell, and another thread rings it after putting work into one of their shared queues.
+
 import { orThrow } from './failure.js';
 import type { BindingDoorbell, BindingWakeup } from './generated/addon.js';
 import { loadAddon } from './load.js';

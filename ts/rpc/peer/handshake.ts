@@ -1,3 +1,6 @@
+// Reads the one message with which each end starts a connection between nodes. Both the dialer (dial.ts) and the listener
+// (listener.ts) use it, and hello.ts defines the messages. In the error texts, "it" is the other end.
+
 import type { Duplex } from 'node:stream';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { afterHandshake, decodeHandshake, type Rejection } from './hello.js';

@@ -1,3 +1,6 @@
+// Mutual TLS for connections between nodes, as a Node stream. The TLS session in Rust does no I/O. This file feeds it the records
+// that arrive on the socket, writes the records that it produces, and checks that the other end's certificate is a node's.
+
 import { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';

@@ -1,3 +1,8 @@
+// A ring is a queue in shared memory from producer threads to one consumer thread. Each message takes one slot. The producer
+// claims a slot, fills it and publishes it by advancing the tail, and the consumer frees slots by advancing the head. Other
+// threads can read slots in place under a lease, which keeps them from being overwritten. A doorbell is an eventfd that wakes a
+// sleeping thread.
+//
 // The memory layout of a ring, and the writer of each field. Mirrors native/src/ring/layout.rs, which also describes the
 // slots and the rationale. test/fixtures/ring-layout.json pins both.
 //

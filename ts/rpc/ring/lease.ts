@@ -1,3 +1,10 @@
+// Lets a thread read batches in place in a ring, a queue in shared memory (layout.ts), although another thread owns the ring and
+// reuses its space.
+//
+// The owner stores a floor, below which it may free bytes, and then checks the leases. A reader stores its lease, and then checks
+// the floor. So at least one of them sees the other. Say a reader wants the batch at position 4096. If it then finds the floor at
+// 4096 or lower, the batch is safe. If it finds 8192, it gives the lease up, and must read the batch from the log.
+
 import { layout } from './layout.js';
 import { type RingMemory, RingViews, word } from './memory.js';
 import type { Doorbell } from './wakeup.js';

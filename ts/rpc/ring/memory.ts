@@ -1,3 +1,7 @@
+// Allocates the shared memory of a ring, and gives typed views of it. A ring is a queue between threads: a header with its
+// positions and flags, followed by a circular data area that holds one slot for each message. layout.ts lists the header's
+// fields.
+
 import { layout } from './layout.js';
 
 /** A ring's shared memory, as sent in a port message to the threads at both ends. It lives as long as any thread uses it. */

@@ -1,3 +1,7 @@
+// Reads from a ring: a queue in shared memory between two threads (layout.ts). The producer (writer.ts) publishes one slot for
+// each message by advancing the ring's tail. This side reads up to the tail, and gives the space back by advancing the head. Each
+// side wakes the other through a doorbell, which is an eventfd, and only if the other is waiting.
+
 import { layout, slotSize } from './layout.js';
 import { type RingMemory, RingViews, slotWord, word } from './memory.js';
 import type { Doorbell } from './wakeup.js';

@@ -1,3 +1,9 @@
+// The work loop of a thread that consumes rings, which are queues in shared memory. A tick is one bounded round of its work.
+//
+// Waking a thread through its doorbell, an eventfd, costs a system call, so a producer does it only if the ring's `sleeping` flag
+// is set. The consumer sets that flag in `beforeSleep`, and then looks at the ring once more. A message that is published at that
+// moment is therefore either seen by the consumer, or followed by a ring of the doorbell.
+
 /** Wakes one thread from any other. Implemented in native/src/io/os/doorbell.rs. */
 export interface Doorbell {
   ring(): void;

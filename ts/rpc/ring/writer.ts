@@ -1,3 +1,9 @@
+// Writes to a ring: a queue in shared memory between two threads (layout.ts). The writer claims a slot for a message, fills it in
+// place and publishes it. The consumer reads the slots between the ring's head and its tail, and advances the head to free them.
+//
+// Say slots A and B are claimed in that order, and B is published first. The tail stays before A, so the consumer sees neither.
+// Once A is published or aborted, the tail moves past both. If the consumer is asleep, its doorbell, an eventfd, then wakes it.
+
 import { layout, slotSize } from './layout.js';
 import { type RingMemory, RingViews, slotWord, word } from './memory.js';
 import type { Doorbell } from './wakeup.js';

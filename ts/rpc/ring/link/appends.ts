@@ -1,3 +1,10 @@
+// Sends produced batches from a gateway, which serves client connections, to a shard, which stores partitions, and matches the
+// acknowledgements to them. A handle is the shard's number for a partition.
+//
+// A batch normally goes through a ring, a queue in shared memory. One that is too large for it goes by message port, and the two
+// channels have no common order. So say batches A, B and C are for one partition, and B is too large. B is `blocked` until A is
+// acknowledged, and C until B is. Other partitions continue meanwhile.
+
 import { assert } from '@millrace/common/assert';
 import { addToCount } from '@millrace/common/collections';
 import { failed, ok, type Result } from '@millrace/common/result';

@@ -1,3 +1,11 @@
+// Turns the calls of a gateway, which serves client connections, into messages to a shard, which stores partitions, and delivers
+// the replies. They travel through rings, which are queues in shared memory. layout.ts describes the messages and walks through a
+// read, and shard-end.ts is the other end. A handle is the shard's number for a partition, and a word is a 64-bit float.
+//
+// The batches of a read arrive in one of four forms. Slices point to where they still are in the shard's ring memory. Bytes are a
+// copy, in the reply ring or sent by message port. A pooled buffer is a copy in shared memory, which this end must give back. A
+// file region is a range of a segment file for `sendfile`, which stays unchanged until this end releases its lease.
+
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Semaphore } from '@millrace/common/semaphore';

@@ -1,3 +1,10 @@
+// Lets a gateway read recent ("hot") batches in place, in the shared-memory rings through which they reached their shard.
+//
+// The shard's reply only says where each batch is, and the ring may reuse that space before the gateway looks. So the gateway
+// first takes a lease, which protects a ring from one position on. Say the replies of one tick name positions 100, 200 and 300,
+// and the ring has already given up everything below 150. The lease is taken at 200, and the batch at 100 must be read from the
+// log.
+
 import type { Lease } from '../lease.js';
 
 /** One batch in ring memory. */

@@ -1,3 +1,7 @@
+// The side channel between a gateway, which serves client connections, and a shard, which stores partitions. Their messages
+// normally go through rings, which are queues of a fixed size in shared memory. Batches and replies that do not fit go by message
+// port instead. A handle is the shard's number for a partition.
+
 import type { AbortedTransaction, Acks, AppendCondition } from '../../../model/ports.js';
 
 /** The part of a message channel that the link needs: Node's `MessagePort`, or two queues in a test. */

@@ -1,3 +1,7 @@
+// Decodes a shard's replies to reads, for gateway-end.ts. layout.ts describes them. Each starts with a header of words, which are
+// 64-bit floats. What follows is the batches' bytes, or where to find them: slices of the shard's ring memory, a pooled buffer,
+// or a region of a segment file. A tail is a notification of new batches in a watched partition, and is laid out like slices.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';

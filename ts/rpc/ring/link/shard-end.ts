@@ -1,3 +1,11 @@
+// Reads the requests that a gateway, which serves client connections, sends to a shard, which stores partitions, and encodes the
+// replies. They travel through rings, which are queues in shared memory. layout.ts describes the messages, gateway-end.ts is the
+// other end, and ts/shard decides what to reply. A word is a 64-bit float.
+//
+// The batches of a read are returned in one of four forms. Slices point to where they still are in ring memory. Bytes are a copy,
+// in the reply ring or sent by message port. A pooled buffer is a copy in shared memory, which the gateway gives back. A file
+// region is a range of a segment file for `sendfile`, which stays unchanged until the gateway releases its lease.
+
 import { assert } from '@millrace/common/assert';
 import type { Failure } from '@millrace/protocol/errors';
 import type { AbortedTransaction } from '../../../model/ports.js';

@@ -1,3 +1,6 @@
+// Encodes a gateway's transaction calls to a shard, and decodes the replies. `TransactionPort` in ts/model/ports.ts says what the
+// calls mean, and layout.ts lists their arguments. Those are sent as words, which are 64-bit floats.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset } from '@millrace/protocol/offset';
@@ -7,7 +10,7 @@ import { markerFlag, openTransactionsMax, openTransactionWords, requestKind, wor
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
-/** A request whose reply consists of words. */
+/** A request whose reply is a list of numbers. */
 export interface WordsRequest<T> {
   readonly kind: number;
   readonly handle: number;
