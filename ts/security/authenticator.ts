@@ -1,3 +1,7 @@
+// The one entry point for logins over Kafka, WebSocket and HTTP. passwords.ts and tokens.ts check the credentials, and a client
+// certificate is mapped to a user here. This file adds what all mechanisms share: the delay after a failure, the metrics and the
+// audit log. sessions.ts ends a login later, when it expires or is revoked.
+
 import { assert } from '@millrace/common/assert';
 import { sleep } from '@millrace/common/async';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -179,7 +183,8 @@ export class NodeAuthenticator implements Authenticator {
     if (protocol === 'kafka' && attempt.value.isGatewayOnly) return this.#conclude(client, mechanism, invalid(gatewayOnly));
     if (expectedNames.some((each) => each !== name)) return this.#conclude(client, mechanism, invalid(otherUser));
     if (isPerRequest !== true) this.#ports.count.login(mechanism, 'succeeded');
-    // A crowd's logins would push all others out of the audit log, so visitors are only counted.
+    // Visitors are end users with limited tokens. Their many logins would push all others out of the audit log, so they are only
+    // counted.
     if (principal.visitor !== undefined) return attempt;
     // The key includes the user's ID, which changes with the password, and the expiry time, which distinguishes tokens and
     // certificates.

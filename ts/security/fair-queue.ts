@@ -1,3 +1,7 @@
+// A queue of asynchronous tasks that serves its senders round-robin. Password hashing, token checks and other costly work that
+// clients can cause go through one. The sender is called `network` here, but it can be any key. Say A has 100 tasks waiting when
+// B adds one. B's task starts after the next of A's, and not after all 100.
+
 interface Waiting {
   start(): void;
   drop(): void;

@@ -1,3 +1,5 @@
+// Loads and caches the public keys (JWKS) with which tokens.ts verifies the JWTs of an external identity provider.
+
 import { createReadStream } from 'node:fs';
 import type { Clock } from '@millrace/common/clock';
 import type { CryptoKey, JWSHeaderParameters } from 'jose';
@@ -6,7 +8,9 @@ const loadTimeoutMs = 5_000;
 const documentSizeMax = 1 << 20;
 /** Minimum time between loads, so that tokens with made-up key IDs cannot flood the provider. */
 const pauseMs = 5_000;
-/** A node that has just started may get a crowd's logins before it has the keys. */
+/**
+ * Maximum logins that wait for a load. It is high, because a node that has just started may get thousands before it has the keys.
+ */
 const waitingMax = 4096;
 
 /** Reads a JSON Web Key Set. Redirects are refused, because they could lead from https to http. */
@@ -63,7 +67,8 @@ export class KeySet {
   /** `unavailable` means that the provider may have the key, but could not be asked. */
   async find(header: JWSHeaderParameters): Promise<readonly CryptoKey[] | 'unknown' | 'unavailable'> {
     if (this.#ports.clock.monotonicMs() - this.#loadedAtMs >= this.#refreshMs) {
-      // Waiting rejects a withdrawn key at once. During an outage it would only delay every login.
+      // Wait for the new keys, so that a withdrawn key is rejected at once. If the last load has failed, waiting would only delay
+      // every login, so the load runs in the background.
       if (this.#hasFailed) void this.#load();
       else if (!(await this.#awaitLoad())) return 'unavailable';
     }

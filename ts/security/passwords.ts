@@ -55,9 +55,10 @@ export class Passwords {
   }
 
   /**
-   * A right password that is remembered succeeds at once, but a wrong one is counted only after its turn in the queue. A client
-   * could try thousands meanwhile. So an attempt waits while an earlier one for its name and network does, and one that missed
-   * the remembered password is counted even if the queue drops it.
+   * Checks a plain password. A right password that is remembered succeeds at once, but a wrong one is counted as a failure only
+   * after it has been hashed, which waits in a queue. A client could try thousands of guesses against the remembered password
+   * meanwhile. So an attempt is queued too while an earlier one for its name and network is, and one that missed the remembered
+   * password is counted even if the queue drops it.
    */
   async check(host: string, name: string, password: string): Promise<Attempt<Login>> {
     if (!this.#limiter.admits(host, name)) return this.#throttled(name);

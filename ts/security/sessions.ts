@@ -1,3 +1,12 @@
+// A connection can stay open for days, so checking its credentials once is not enough. A session is the login of one open
+// connection. This file ends it when its token or certificate expires, its user is deleted or gets another password, its token is
+// revoked, or the rules that gave it its permissions change.
+//
+// A revocation covers the tokens that one principal has issued, either all of them or those for one subject (an end user). The
+// cluster keeps a limited number of revocations, and replaces the oldest with a cutoff: a time before which any token may have
+// been revoked (ts/model/security/revocations.ts). A cutoff rejects new logins, but spares the sessions that were checked against
+// the revocations themselves.
+
 import { clockSkewMsMax, isTimeConfirmed } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Principal } from '@millrace/protocol/security/principal';

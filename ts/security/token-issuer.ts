@@ -1,3 +1,7 @@
+// Handles a logged-in client's request for a token: checks the request, limits the lifetime, has tokens.ts sign the JWT, and
+// audits the result. A token can have a scope, which limits what its holder may do, and a subject, which names the end user that
+// it is for. The holder of such a limited token, typically a web page, is called a visitor.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/token-limits';

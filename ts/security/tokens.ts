@@ -15,6 +15,9 @@
 // one. Unlike a comparison with `iat`, that does not depend on the nodes' clocks.
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
+//
+// A visitor is the holder of a limited token, typically a web page. The token's scope lists what it may do, and its subject names
+// the end user. A rule set is stored in the cluster, and turns the claims of a token into a scope.
 
 import { createHmac, hash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
@@ -73,7 +76,7 @@ export function hasSubjectOrKeys({ subject, scope }: Omit<TokenLimits, 'rules'>)
   return subject !== undefined || scope?.some(isKeyLimited) === true;
 }
 
-/** `parseTokenLimits` takes a field that is undefined for a mistake. */
+/** Leaves out the fields that are undefined, which `parseTokenLimits` would reject. */
 export const definedFieldsOf = (fields: object) =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
 

@@ -1,3 +1,8 @@
+// Keeps the partitions of a shard, the storage of one thread, in step with the cluster's metadata. An assignment lists partitions
+// to host and to remove (ts/model/assignment.ts). Each of them can start an operation in the Rust store, which ends with an event
+// that arrives in `done` or `failed`. Once all have ended, the assignment is answered with each partition's handle: the shard's
+// own number for it, which gateways use in their requests.
+
 import { assert } from '@millrace/common/assert';
 import type { Failure } from '@millrace/protocol/errors';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';

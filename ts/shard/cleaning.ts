@@ -1,3 +1,7 @@
+// Log compaction, as one shard takes part in it. The scheduler first takes a survey, which describes every compacted partition,
+// and asks for a plan for the one that it picks. Another thread then runs the pass, which writes new segment files. At the `end`,
+// the shard swaps those files into the log or discards them.
+
 import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import { offset } from '@millrace/protocol/offset';
 import type { CleaningPlan, DirtyLog, StoreCleaning } from '../native/cleaning.js';

@@ -1,3 +1,8 @@
+// A handover moves a partition between two running shards of one node. The old shard takes the step `release`. The new one takes
+// `adopt`, after which the partition serves again, and `await-checkpoint`, which waits until its own checkpoint has the
+// partition. The old shard can then `forget` it, and the new one takes `end`. The Rust store does the work
+// (native/src/storage/handover.rs), and this file turns each step into a promise.
+
 import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
@@ -31,7 +36,9 @@ const wentOffline: StepFailure = { code: 'offline', message: 'the shard went off
 /** Takes this shard's steps in the moves of partitions between shards. ts/cluster/publisher/shard-mover.ts orders them. */
 export class Handovers {
   readonly #ports: HandoversPorts;
-  /** Steps in flight, by request id. An adopted partition waits for its first checkpoint under its key. */
+  /**
+   * Steps in flight, by request id. The wait for an adopted partition's first checkpoint is listed by `partitionIdKey` instead.
+   */
   readonly #pending = new Map<number | string, (failure: StepFailure | undefined) => void>();
   readonly #checkpoints = new Map<string, Promise<StepFailure | undefined>>();
 

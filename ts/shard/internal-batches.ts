@@ -1,3 +1,6 @@
+// Combines a coordinator's appends to its internal topic, such as the offset commits of many groups, into one record batch
+// (internal-log.ts). Say appends of 2 and 3 records share a batch that is stored at offset 100. Their callbacks get 100 and 102.
+
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type Offset, offset } from '@millrace/protocol/offset';

@@ -1,3 +1,12 @@
+// Lets a group or transaction coordinator write its partition of `__consumer_offsets` or `__transaction_state`, and load its
+// state from it. `CoordinatorLog` in ts/model/groups/group-ports.ts states the contract. The store is the shard's storage engine
+// in Rust, and a tick is one round of the shard's work loop.
+//
+// A failed append may still be stored. Say appends A and B are in flight, and A times out. Both callers are told of the failure,
+// and further appends fail too, because the coordinator no longer knows what the log holds. B is then abandoned: its caller has
+// an answer, but its result is still to come. The next `load` waits for that result, and for the high watermark to reach the log
+// end, and then reads whatever was stored.
+
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
@@ -196,7 +205,7 @@ export class InternalLog implements CoordinatorLog {
   load(onRecords: Load['onRecords'], done: Load['done'], onMarker?: (marker: LogMarker) => void): void {
     assert(this.#load === undefined, 'only one load may be in progress');
     this.#fail({ error: 'not-leader', message: 'the log is being reloaded' });
-    // Accept appends again, until the state loaded now fails in its turn.
+    // Accept appends again. The next one that fails makes another load necessary.
     this.#failure = undefined;
     this.#onMarker = onMarker;
     this.#load = { from: offset(0), to: 0, next: -1, onRecords, done };

@@ -1,10 +1,16 @@
+// A key index is a replica's set of files that list where each key's records are, so that a read of a few keys need not scan the
+// log. An index does not follow its log by itself. A survey, at most once a second, tells each open index to catch up.
+
 import type { Clock } from '@millrace/common/clock';
 import type { KeyIndexSetting } from '../model/config/topic-settings.js';
 import type { KeyIndexStatus, StoreKeyIndexes } from '../native/key-index.js';
 import type { Partition } from './partition.js';
 
 const surveyIntervalMs = 1000;
-/** While this many bytes wait to be indexed, the surveys get a timer. Otherwise they share the thread's other wake-ups. */
+/**
+ * While this many bytes wait to be indexed, a timer wakes the thread for each survey. Otherwise surveys run when it is awake
+ * anyway.
+ */
 const busySizeMin = 4 << 20;
 /** The further surveys that it takes for the last records to be written, and for the log to count as quiet. */
 const settlingCount = 3;

@@ -1,3 +1,7 @@
+// In replication, the follower opens the connection. A shard, the storage of one thread, needs one such link to each shard of
+// another node that leads some of its partitions. This file makes the connections and retries them with a backoff, and
+// replication.ts hands them to Rust. A run is the life of a node's process, and each has its own broker epoch.
+
 import type { Clock } from '@millrace/common/clock';
 import type { DebugLog } from '../model/ports.js';
 import type { RoleUpdate } from '../model/replication.js';

@@ -1,3 +1,7 @@
+// A partition operation is a change to a partition's log other than an append, such as raising its log start or changing its
+// durability. The Rust store runs it in the background, and reports the result as an event that arrives in `ended`. A handle is
+// the store's number for a partition, and `to` is the offset for an operation that takes one.
+
 import type { Clock } from '@millrace/common/clock';
 import type { LogStore, PartitionOperation, StoreFailure } from '../native/log.js';
 import type { RequestIds } from './request-ids.js';

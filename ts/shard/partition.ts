@@ -1,3 +1,7 @@
+// The little that TypeScript keeps about each partition of a shard. The log itself is in the Rust store, which knows the
+// partition by its `handle`. A watcher is a gateway, the part of a thread that serves clients, which has asked to be told of new
+// records.
+
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { KeyIndexSetting } from '../model/config/topic-settings.js';
 import type { CompactionState } from '../model/ports.js';

@@ -1,3 +1,14 @@
+// Answers the reads that gateways, which serve client connections, send to a shard. The store is the shard's storage engine in
+// Rust. A `read_committed` read first asks it for the aborted transactions, and then for the batches. Either step may need the
+// disk, and then continues in one of the `on…` methods.
+//
+// Recent batches are still in the rings, the queues in shared memory through which they were produced, and are returned as slices
+// of that memory. Older ones are copied from their file, or returned as a file region for `sendfile`. A region has a lease, which
+// the store recalls if it needs to change the file.
+//
+// Compaction swaps new segment files into a log, which starts a new generation of it. Each reply names its generation, so that
+// the gateway can read the same bytes again. A read during which a swap happened is therefore repeated.
+
 import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
 import { layout } from '@millrace/protocol/records/header';

@@ -1,3 +1,7 @@
+// Finds and repairs damaged segments on one shard, on behalf of ts/broker/repair. The scrub is the background read of all stored
+// records that looks for damage. The step `check` verifies part of a log, `copy` reads batches from a healthy replica, and
+// `patch` writes them into a damaged one. `suspend` stops a follower from replicating while its whole replica is being replaced.
+
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { LogStore } from '../native/log.js';

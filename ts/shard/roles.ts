@@ -1,3 +1,7 @@
+// A role is the committed state of one partition as a replica needs it: the leader, the leader epoch, the replicas and the ISR
+// (ts/model/replication.ts). The store is the shard's storage engine in Rust. Partitions are created and deleted by assignments,
+// which arrive separately from roles (assignment-handler.ts), so this file matches the two up in whichever order they come.
+
 import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import { noNode } from '../model/cluster.js';
 import type { IsrProposal, PartitionRole, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
@@ -13,7 +17,9 @@ export interface RolesPorts {
   readonly onRoleRejected: (name: PartitionName, reason: string) => void;
 }
 
-/** A disk that forgets its last seconds loses few leader epochs. */
+/**
+ * How many earlier leader epochs `logEnds` reports. A few suffice, because a disk that loses its last seconds loses few epochs.
+ */
 const reportedEpochsMax = 4;
 
 /**

@@ -1,3 +1,11 @@
+// A shard is the set of partitions that one thread of a node stores. Their logs are in the store, a storage engine in Rust, and
+// this file is the TypeScript around it. Each thread also has a gateway, which serves client connections. Every gateway sends
+// requests to every shard through rings, which are queues in shared memory (ts/rpc/ring/link/layout.ts). A request names its
+// partition by a handle, the store's own number for it.
+//
+// A tick is one round of work. It starts the requests that have arrived, runs the store, whose results come back through the
+// `LogEvents` methods, and sends the replies. The other files of this folder do the work for each request.
+
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';

@@ -1,3 +1,9 @@
+// Pushes the tail of a partition, its newly committed batches, to the gateways that watch it on behalf of waiting consumers.
+//
+// Say a gateway was last told of offset 100, and the high watermark moves to 130. If the batches from 100 to 129 are still in the
+// rings, the queues in shared memory through which they were produced, the notification says where they are. Otherwise it has
+// only the new offsets, and the gateway reads the batches itself.
+
 import type { LogStore, Tail, TailRequest } from '../native/log.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import type { Partition } from './partition.js';

@@ -1,3 +1,7 @@
+// What the tier service, which copies segments to a bucket from its own thread, can ask of a shard. `survey` describes the tiered
+// partitions, `publish` tells the shard what the bucket holds, `read` returns committed batches for an upload, and `trim` raises
+// the local log start. ts/model/tiering.ts has the types. `read` and `trim` work only while the shard leads in the given epoch.
+
 import { assert } from '@millrace/common/assert';
 import { concatBytes } from '@millrace/common/bytes';
 import { type Clock, expiryTimeOf } from '@millrace/common/clock';

@@ -1,3 +1,6 @@
+// A shard stores partitions on disk, and the tier service keeps their older segments in a bucket. The shard calls the service,
+// which runs on another thread, to read or search offsets that are no longer on disk, and to delete records there.
+
 import { type Clock, expiryTimeOf } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -25,7 +28,7 @@ const limits = {
 const readBufferSize = 1 << 20;
 const readBuffersCount = 4;
 
-/** A shard's calls to the tier service. Each ends in time, also while the service is starting or stalled. */
+/** A shard's calls to the tier service. Every call has a timeout, even while the service is starting or stalled. */
 export class RemoteCalls {
   /** Replaced whenever the service starts. */
   service: RemoteLogs | undefined;

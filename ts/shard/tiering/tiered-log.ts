@@ -1,3 +1,7 @@
+// A tiered partition has two log starts. Say the bucket holds offsets 0 to 999, and the disk has 800 to 1199. Clients must see a
+// log that starts at 0, while the local log starts at 800. This file keeps what the tier service last reported about the bucket,
+// gives the remote start to the shard's store, and describes the local log for the service's periodic survey.
+
 import type { RetentionLimits, TieringSettings } from '../../model/config/topic-settings.js';
 import type { Leadership, LocalLog, RemoteStatus } from '../../model/tiering.js';
 import type { EpochEnd, LogStore } from '../../native/log.js';
