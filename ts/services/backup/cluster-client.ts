@@ -1,3 +1,6 @@
+// Backups and restores use the cluster as a client does, through its admin API. They can run for hours, so this file retries the
+// calls that fail for a passing reason, such as a change of leader.
+
 import { type Admin, type FetchBatchesOptions, MillraceError, type StoredBatches } from '@millrace/client';
 import { backoffMs, retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
@@ -24,7 +27,7 @@ export class ClusterClient {
   readonly #api: Admin;
   readonly #signal: AbortSignal;
 
-  /** `api` must not retry by itself. */
+  /** `admin` is the SDK's admin client, and `api` sends the REST operations. `api` must not retry by itself. */
   constructor(admin: Admin, api: Admin, signal: AbortSignal) {
     this.#admin = admin;
     this.#api = api;

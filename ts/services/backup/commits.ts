@@ -1,3 +1,6 @@
+// Identifies a transaction from its commit marker alone. A backup and its restore use this to treat a transaction the same way in
+// all of its partitions (create/cut.ts).
+
 import type { StoredBatch } from '@millrace/protocol/records/batches';
 import { decodeMarker } from '@millrace/protocol/records/marker';
 

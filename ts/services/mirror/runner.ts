@@ -1,3 +1,7 @@
+// A mirror copies topics from another cluster, and every node has a runner for it, which service.ts ticks five times a second.
+// The runner drives the copying (copy/mirror-copier.ts) and the cluster-wide work (control/coordinator.ts), and reports the
+// node's problems and metrics. store.ts defines the two modes, link and aggregate, and the promotion that ends a link.
+
 import type { Sample } from '@millrace/common/metrics/registry';
 import { cutOverReasons, type MirrorProblem, type MirrorState, problemText } from '@millrace/protocol/admin/mirror';
 import { SourceCluster } from '../../kafka-client/cluster.js';

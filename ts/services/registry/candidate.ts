@@ -1,3 +1,7 @@
+// Prepares a schema that a client wants to register, look up or check. The schema is parsed with its references, printed in a
+// canonical form and hashed. The registry finds an equal stored schema by that hash, its digest. The normalized digest also
+// ignores differences in order, where order has no meaning.
+
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { SchemaBudget, SchemaSource } from '@millrace/protocol/schemas/source';

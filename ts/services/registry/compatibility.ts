@@ -1,3 +1,7 @@
+// Applies a subject's compatibility level to a new schema, the candidate. BACKWARD requires that the candidate can read the data
+// of the latest version, FORWARD the reverse, and FULL both. The TRANSITIVE levels check every version. Each format has its own
+// rules for one such comparison (format.ts), and each comparison runs as a job of its own (work-queue.ts).
+
 import { shortened } from '@millrace/protocol/schemas/source';
 import { type Candidate, formats } from './candidate.js';
 import type { Incompatibility } from './format.js';

@@ -1,3 +1,6 @@
+// What the schema registry needs from each schema language (Avro, JSON Schema and Protobuf), and a helper for comparing recursive
+// types. Schemas come from clients, so all work is counted against a `SchemaBudget`, which throws once a schema costs too much.
+
 import type { SchemaBudget, SchemaSource } from '@millrace/protocol/schemas/source';
 
 /** One reason why a reader's schema cannot read what was written with a writer's schema. */

@@ -1,9 +1,15 @@
+// The size limits of the schema registry, and the checks that reject a request beyond them. Every node keeps all schemas in
+// memory.
+
 import { RegistryError } from './errors.js';
 import { type Change, sizeOf } from './records.js';
 import type { RegistryState } from './state.js';
 
 export const registryLimits = {
-  /** A quarter of the service's heap, since a character can take two bytes. */
+  /**
+   * The total size of all records, as `sizeOf` counts it. It is a quarter of the service's heap, since a character can take two
+   * bytes.
+   */
   capacity: 256 << 20,
   schemaSize: 512 << 10,
   /** The records of one update share a batch, which may have 1 MiB. */

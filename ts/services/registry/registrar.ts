@@ -1,3 +1,5 @@
+// Registers a schema under a subject: parses it, checks its compatibility, and writes it in one atomic update of `__schemas`.
+//
 // Parsing and comparing are slow, so they happen before the update and hold up no other subject. The update then goes ahead only
 // if what they read is unchanged. Otherwise two schemas could each be checked against version 1, and become versions 2 and 3.
 

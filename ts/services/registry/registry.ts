@@ -1,3 +1,6 @@
+// The handlers of the schema registry's requests, which follow Confluent's REST API. They read `RegistryState`, this node's copy
+// in memory of the topic `__schemas`, and write to that topic, which is called the log here.
+//
 // Every request first catches up with the log, so it sees what any node has acknowledged. The exception is a lookup by ID that
 // finds its schema: an ID never changes its meaning, so consumers keep working while the topic has no leader.
 

@@ -1,3 +1,6 @@
+// Starts the schema registry on its worker thread. It keeps the state in step with the topic `__schemas`, and wraps the handlers
+// of registry.ts so that they are counted, and return a rejection as a value that can cross threads.
+
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import { failed, ok } from '@millrace/common/result';
 import { InvalidSchemaError } from '@millrace/protocol/schemas/source';

@@ -1,4 +1,8 @@
 // What the backup service of the same node reads from the catalog, and what a restore writes to it.
+//
+// The catalog (catalog.ts) lists the segments that tiered storage has in its bucket. A partition's segments there are its remote
+// log. Their head is the entry with that log's start, its end and the leader epoch that may change it, and a new leader takes the
+// log over by writing its own epoch there. A backup refers to these segments instead of copying their records.
 
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { firstIndex } from '@millrace/common/collections';

@@ -1,3 +1,9 @@
+// The memory for what tiered storage downloads from its bucket: chunks of segments, and their indexes (reader.ts).
+//
+// A plain LRU cache fails when there are more readers than room. Say it holds two chunks, and three consumers each need another.
+// Every download would evict one that its consumer has yet to read. So a full cache first evicts the values that have been read
+// to their end, and then those that were unused for 5 s or loaded 30 s ago. If there is none, the new reader must retry.
+
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

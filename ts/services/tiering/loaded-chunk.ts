@@ -1,3 +1,6 @@
+// Serves reads and timestamp searches from one chunk that reader.ts has downloaded from tiered storage. A chunk is about 8 MiB of
+// whole record batches of one partition, exactly as the log stores them.
+
 import { firstIndex } from '@millrace/common/collections';
 import { batchesOf, type StoredBatch } from '@millrace/protocol/records/batches';
 import { recordsOf } from '@millrace/protocol/records/header';

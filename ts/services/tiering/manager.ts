@@ -1,3 +1,11 @@
+// The periodic work of tiered storage on one node. A partition's remote log is its segments in the bucket, as the catalog lists
+// them (catalog.ts). rules.ts decides every change to it.
+//
+// A round starts with a survey, which asks each shard for the state of its tiered partitions. For those that this node leads, it
+// takes over the remote log, which fences earlier leaders, and applies retention to it. It then tells the shards what the bucket
+// holds, starts uploads, and trims the local logs of what is uploaded and past local retention. Finally it discards the segments
+// of deleted topics, and starts the deletion of discarded objects.
+
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';

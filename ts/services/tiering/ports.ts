@@ -1,3 +1,6 @@
+// What the parts of the tier service have in common, and their helpers for writing to the catalog. The catalog lists the segments
+// in the bucket, and is stored in a compacted topic (catalog.ts).
+
 import { MillraceError } from '@millrace/client';
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';

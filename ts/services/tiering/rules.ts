@@ -1,5 +1,12 @@
 // Every change to a remote log, as a pure function of the catalog and the leader's local log. The changes that one call returns
 // are written atomically. docs/internals/tiered-storage.md states the invariants.
+//
+// A remote log is a partition's segments in the bucket, as the catalog lists them. Its head is the entry with the log's start,
+// its end and the leader epoch that may change it. A discarded segment will be deleted from the bucket. A detached one is no
+// longer served, but is kept because it may be the only copy of its records.
+//
+// Say the remote log ends at offset 1000, and an unclean election picks a leader whose log agrees with it only up to 900. That
+// leader's `takeOver` writes its epoch to the head, detaches the segments from 900 on, and continues the uploads at 900.
 
 import type { EpochStart, Leadership, LocalLog } from '../../model/tiering.js';
 import type { Change, Head, RemoteLog, Segment, StoredSegment } from './catalog.js';

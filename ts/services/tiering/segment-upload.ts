@@ -1,3 +1,7 @@
+// One upload of tiered storage, started by uploader.ts. It first records the segment as `uploading` in the catalog, the list of
+// what the bucket holds, so that no object can exist unrecorded. It then reads the local log, and stores it as chunks of about 8
+// MiB with an index of them. Finally it records the segment as `stored`, or as `discarded` if the upload failed or was cancelled.
+
 import { backoffMs, retry } from '@millrace/common/async';
 import { batchesOf } from '@millrace/protocol/records/batches';
 import type { AbortedTransaction } from '../../model/ports.js';

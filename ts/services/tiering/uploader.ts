@@ -6,7 +6,7 @@ import type { LedLog, TierPorts } from './ports.js';
 import { nextUpload, type Upload } from './rules.js';
 import { SegmentUpload } from './segment-upload.js';
 
-/** Each holds up to four chunks in memory. */
+/** Maximum segments that are uploaded at a time. Each upload holds up to four chunks in memory. */
 const uploadsMax = 3;
 /** A damaged local segment fails every upload until it is repaired, and each attempt costs requests. */
 const failurePauseMs = 30_000;
@@ -27,7 +27,9 @@ export class Uploader {
     this.#limiter = new RateLimiter(ports.clock, bytesPerSecond);
   }
 
-  /** Takes the result of a survey. */
+  /**
+   * Takes the tiered partitions that this node now leads, and starts the uploads that are due. The manager calls it every round.
+   */
   offer(logs: readonly LedLog[]): void {
     const led = new Map(logs.map((log) => [logKeyOf(log.local), log]));
     for (const key of this.#queue.keys()) if (!led.has(key)) this.#queue.delete(key);

@@ -1,4 +1,7 @@
 // Walks the chunks of one partition's backup: first those of its tiered segments, then those of its pages, then the newest.
+//
+// A chunk is a run of record batches in a bucket (../chunk.ts). The backup's manifest lists only the newest ones itself. Older
+// ones are listed in pages (pages.ts) or in the indexes of tiered segments, which are downloaded when the walk reaches them.
 
 import type { S3Address } from '@millrace/common/s3/settings';
 import { type ChunkDescriptor, readChunk } from '../chunk.js';

@@ -1,5 +1,8 @@
-// Manifests and checkpoints. Both are gzipped JSON, which is then encrypted if there is a key. Otherwise gzip's CRC-32 is their
-// checksum.
+// Reads and writes the objects that say what a backup contains. A manifest describes a finished backup: its topics, and for each
+// partition the chunks that hold its batches (../chunk.ts). Long lists of chunks are stored apart, in pages (pages.ts). A
+// checkpoint lists what an unfinished run has uploaded so far. "Index" here means either kind of object.
+//
+// Both are gzipped JSON, which is then encrypted if there is a key. Otherwise gzip's CRC-32 is their checksum.
 
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
@@ -71,7 +74,7 @@ export interface TopicBackup {
 
 export interface Manifest extends ExportedMetadata, Pick<ChunkIndex, 'keyId'> {
   readonly id: string;
-  /** When the cut began. The backup holds what was acknowledged before. */
+  /** When the backup began to choose its end offsets (create/cut.ts). It holds what was acknowledged before. */
   readonly timeMs: number;
   readonly uploadedSize: number;
   readonly topics: readonly TopicBackup[];

@@ -1,3 +1,7 @@
+// Checks that a backup could be restored, without restoring it. The manifest lists the backup's chunks, which are runs of record
+// batches in a bucket. A backup that refers to tiered storage also needs its hold: the object that keeps retention from deleting
+// those segments.
+
 import { isLostObject, S3Error } from '@millrace/common/s3/errors';
 import type { VerifyResult } from '@millrace/protocol/admin/backup';
 import { batchesOf } from '@millrace/protocol/records/batches';

@@ -1,3 +1,7 @@
+// Copies one partition to the backup's bucket, on the node that leads it. The batches are stored in chunks of about 8 MiB
+// (../chunk.ts), and long lists of chunks are stored in pages (../bucket/pages.ts). A copy inherits the chunks of the previous
+// backup. If those end at offset 1000 and the log at 1200, it uploads only offsets 1000 to 1199.
+//
 // Keeps the chunks of one partition in step with its log.
 //
 // 1. The chunks are one history. If the log no longer has their last batch, it was truncated, and the copy starts again.

@@ -1,3 +1,9 @@
+// Stores the chunks of a backup in its bucket, encrypted and rate-limited. A chunk is a run of one partition's batches
+// (../chunk.ts). One of 1 MiB or more gets an object of its own. Smaller ones are collected in a pack: one object that holds them
+// back to back, and is uploaded once it has 8 MiB or `closePack` is called.
+//
+// Each share has its own uploader. A share is the list of partitions that one node copies in one pass of the backup (share.ts).
+
 import { concatBytes } from '@millrace/common/bytes';
 import type { RateLimiter } from '../../rate-limiter.js';
 import { KeyError, Keyring, sealSize } from '../bucket/encryption.js';

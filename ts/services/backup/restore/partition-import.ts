@@ -1,3 +1,9 @@
+// Writes the batches of one partition from a backup into the restoring cluster. It uses imports: appends that keep the batches'
+// offsets, and are stored only if the log ends where the request expects.
+//
+// After the records, an empty batch brings the log to the backup's end offset if it falls short of that. Transactions that are
+// still open are then aborted, and the log start is raised to the backup's.
+
 import { abortMarkerAt, batchesOf, emptyBatchAt, type StoredBatch } from '@millrace/protocol/records/batches';
 import type { PartitionBackup } from '../bucket/manifest.js';
 import { appendPart } from '../chunk.js';
@@ -21,7 +27,7 @@ const isWorthRepeating = (error: unknown) => isTransient(error) || hasCode(error
 export class PartitionImport {
   readonly #cluster: ClusterClient;
   readonly #target: TargetPartition;
-  /** Undefined while it is in doubt. */
+  /** The log's end offset. Undefined until it is read, and after an import whose outcome is not known. */
   #endOffset: number | undefined;
 
   constructor(cluster: ClusterClient, target: TargetPartition) {

@@ -1,3 +1,5 @@
+// Decides which configs a mirror gives to its local copy of a topic from another cluster, the source. topic-sync.ts applies them.
+
 import type { MirrorMode } from '@millrace/protocol/admin/mirror';
 import { checkTopicConfig, effectiveConfig, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
 import { copiedConfigs } from '../../../model/config/topic-settings.js';

@@ -1,3 +1,10 @@
+// The part of a mirror that only one node runs. A mirror copies topics from another cluster, the source. A link keeps their
+// offsets, so that clients can cut over to this cluster, and an aggregate produces the records again (../store.ts).
+//
+// Every few seconds, a round creates the missing topics and measures the lag. For a link it also copies group offsets, and
+// decides whether a cut-over would be safe. "Settings" are the ACLs, quotas and schemas. A promotion ends a link and makes its
+// topics writable. While it is `draining`, the rounds continue until one finds the cut-over safe, and promotion.ts does the rest.
+
 import { ok } from '@millrace/common/result';
 import { Semaphore } from '@millrace/common/semaphore';
 import { type CutOver, copiesSettings, type MirrorProblem, type MirrorState } from '@millrace/protocol/admin/mirror';

@@ -1,6 +1,9 @@
 // The rule that decides whether it is safe to cut over to a link. The status, the metrics and a planned promotion all use it.
 //
 // Each check returns findings, and a link is safe only if there are none. A check that fails or takes too long is a finding too.
+//
+// A link is a mirror that keeps the offsets of its source cluster. To cut over is to move the clients from the source to this
+// cluster, and a promotion is the step that stops the copying and makes the topics writable.
 
 import {
   type CutOver,

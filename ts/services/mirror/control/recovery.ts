@@ -1,11 +1,13 @@
-// What `mirror resume` does with stopped partitions.
+// What `millrace mirror resume --accept-loss` does with stopped partitions. A mirror stops copying a partition when its source no
+// longer continues the copy, for example because retention has deleted records before they were copied (`Stop` in ../errors.ts).
+// Say the copy has reached offset 100, and the source now starts at 150. Accepting the loss restarts the copy at 150.
 
 import { invalidRequest, messageOf, type Stop } from '../errors.js';
 import type { MirrorPorts } from '../ports.js';
 import { resultFor, sourceOffsets } from '../source/logs.js';
 import { type Change, type CopiedPartition, type Definition, keys } from '../store.js';
 
-/** A link cannot continue once the same offsets hold other records at the source. */
+/** A link keeps the source's offsets, so it can continue only after records were trimmed. An aggregate assigns new offsets. */
 export function canContinue({ mode }: Definition, { reason }: Stop): boolean {
   return mode === 'aggregate' || reason === 'trimmed';
 }

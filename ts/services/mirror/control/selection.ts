@@ -1,3 +1,5 @@
+// Applies a mirror's regular expressions, which select the topics and consumer groups that it copies from its source cluster.
+
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { compileTopicRegex } from '@millrace/common/linear-regex';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -22,7 +24,7 @@ export function selectedTopics(mirror: NewMirror, { topics }: SourceMetadata): R
     : ok(selected);
 }
 
-/** By default, a mirror that can never replace its source copies no group. */
+/** Without a pattern, all groups match. None does if the mirror leaves out old records, because it cannot replace its source. */
 export function groupSelector(mirror: NewMirror): (name: string) => boolean {
   const matches = compile(mirror.groups ?? (copiesLess(mirror) ? '' : '.*'), 'The group pattern');
   return (name) => name !== '' && matches(name);

@@ -1,3 +1,11 @@
+// The fetch loop of a mirror, which copies topics from another Kafka cluster, the source. One loop serves all partitions that
+// have the same leader there.
+//
+// Each partition has a copier, which queues its writes (partition-copier.ts), and a cursor, which holds its position (cursor.ts).
+// An attachment ties the two to one source leader. Before its first fetch, an attachment is validated: the leader's log start and
+// leader epochs must show that its log still continues the copy. The loop does not wait for the writes. It leaves a partition out
+// of the next fetch if too many of its writes are queued.
+
 import { sleep } from '@millrace/common/async';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { SourceConnection } from '../../../kafka-client/connection.js';
@@ -8,7 +16,10 @@ import type { Attachment } from './partition-copier.js';
 
 /** No fetch starts while the responses that are being written add up to this. */
 const bufferedSizeMax = 64 * 2 ** 20;
-/** Each response shows that the copy is current, and a table is stale 2 s after the last such fetch was sent. */
+/**
+ * The longest wait of a fetch. It is short because each response shows that the copy is current, and the tables that clients keep
+ * of a mirrored topic count as stale 2 s after the last such fetch was sent.
+ */
 const idleWaitMs = 250;
 /** The wait of a fetch that leaves out partitions whose writes are behind, so that they are soon included again. */
 const busyWaitMs = 20;

@@ -1,3 +1,5 @@
+// A cursor is a mirror's position in one partition of the cluster that it copies, the source.
+//
 // Decides which fetched batches continue a partition's copy. It does no I/O.
 //
 // Invariants:

@@ -1,3 +1,6 @@
+// Writes one partition of a link: a mirror that keeps the offsets of its source cluster. An import is an append of batches that
+// keep their offsets.
+//
 // Imports batches at their source offsets. The log end is the position, and each import names the end that it expects, so a
 // former leader that is still copying can neither duplicate nor skip a batch.
 

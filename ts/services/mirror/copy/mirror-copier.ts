@@ -1,3 +1,7 @@
+// Manages the copying of one mirror on one node. A mirror copies topics from another Kafka cluster, the source, and each node
+// copies the partitions that it leads here. Each of those has a `PartitionCopier`, which writes its records. Each source broker
+// has a `BrokerFetcher`, which fetches for all the copiers that are attached to it. ../runner.ts calls `tick`.
+
 import type { SourceMetadata } from '../../../kafka-client/cluster.js';
 import { PeriodicTask } from '../periodic-task.js';
 import type { MirrorPorts } from '../ports.js';

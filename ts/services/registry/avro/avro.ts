@@ -1,3 +1,6 @@
+// Avro as a format of the schema registry. It prints a schema in the canonical form that the registry stores, so that schemas
+// which differ only in layout get the same ID. compatibility.ts decides whether one schema can read the data of another.
+
 import {
   type AvroField,
   type AvroSchema,

@@ -1,3 +1,5 @@
+// JSON Schema as a format of the schema registry: prints a schema in its canonical form, and compares two for compatibility.
+
 import { printJson } from '@millrace/protocol/schemas/json';
 import type { Format } from '../format.js';
 import { JsonSchemaComparison } from './compatibility.js';

@@ -1,3 +1,6 @@
+// Turns the keywords of one JSON Schema object into the form that the compatibility check compares (types.ts). It hides the
+// differences between drafts 4 to 2020-12. parser.ts calls it for every object, and handles `$ref` and `$id` itself.
+
 import { isStringList, type Json, JsonNumber, type JsonObject, printJson } from '@millrace/protocol/schemas/json';
 import { invalidSchema } from '@millrace/protocol/schemas/source';
 import { type Constraints, type LimitKeyword, limitKeywords, type Schema, typeNames, unconstrained } from './types.js';

@@ -1,3 +1,7 @@
+// Parses a JSON Schema, with the registered schemas that it references, into the form that the compatibility check compares
+// (types.ts). It first parses every document and notes each `$ref`, and then resolves them all, so that references can point
+// forward and form cycles. keywords.ts reads the other keywords.
+
 import { type Json, type JsonObject, parseJson, printJson } from '@millrace/protocol/schemas/json';
 import { invalidSchema, type SchemaBudget, type SchemaSource } from '@millrace/protocol/schemas/source';
 import { Keywords } from './keywords.js';

@@ -1,3 +1,7 @@
+// Protobuf as a format of the schema registry. A client sends either the text of a .proto file or a FileDescriptorProto in
+// base64. Both are loaded into a descriptor whose type names are resolved against its imports ("linked"). That is then printed as
+// the canonical text (printer.ts), or compared with another version (compatibility.ts).
+
 import { camelCase } from '@millrace/protocol/schemas/protobuf/descriptor';
 import { Linker } from '@millrace/protocol/schemas/protobuf/linker';
 import { parseProto } from '@millrace/protocol/schemas/protobuf/parser';
