@@ -1,3 +1,7 @@
+//! An N-API argument type that lets Rust read and write a JavaScript `Float64Array` in place. Frequent calls, such as a tick of
+//! the store or the sockets, pass their commands and results this way, so that no JavaScript object is created for each. One
+//! element of the array is called a *word*.
+
 use super::typed_array::elements_of;
 use napi::bindgen_prelude::{FromNapiValue, TypeName, ValidateNapiValue};
 use napi::{Result, ValueType, sys};

@@ -1,4 +1,10 @@
-//! Runs a pass of the log cleaner on the calling thread, which belongs to the cleaner's pool (ts/broker/cleaner).
+//! Runs log compaction for one partition on the calling thread, which belongs to the cleaner's pool (ts/broker/cleaner).
+//!
+//! The thread that owns the partition first makes a *plan*, which lists the segments to compact, and passes on its id
+//! (`cleaning.rs`). A *pass* reads those segments and writes new ones without the replaced records. It leaves its result under
+//! the plan's id. The owning thread then does the *swap*, which puts the new segments in place of the old ones.
+//!
+//! All passes of the process share one limit on the bytes that they read and write per second.
 
 use super::cleaning::{cancellation_of, plan_of, set_result};
 use super::event_abi::exact;

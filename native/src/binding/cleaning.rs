@@ -1,5 +1,12 @@
-//! Exports log compaction's plans and swaps to the shard's thread. A plan stays in native memory, and the thread that cleans
-//! finds it by its id.
+//! Exports the steps of log compaction that run on the thread that owns the partition. The slow step, which rewrites segments,
+//! runs on another thread, so that it does not delay clients:
+//!
+//! 1. `dirty_logs` reports how much of each compacted partition has not been compacted yet. TypeScript chooses a partition.
+//! 2. `plan_cleaning` makes a *plan*, which lists the segments to compact. The plan stays in native memory under an id.
+//! 3. A cleaner thread finds the plan by that id, writes new segments, and leaves its result here (`cleaner.rs`).
+//! 4. `end_cleaning` does the *swap*: it puts the new segments in place of the old ones, or deletes them if the plan is stale.
+//!
+//! One run through steps 2 to 4 is a *pass*. Each swap raises the log's *generation*, the number of its current set of files.
 
 use super::borrowed_array::BorrowedArray;
 use super::event_abi::exact;

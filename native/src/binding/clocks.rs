@@ -1,3 +1,6 @@
+//! Gives native code the same time as JavaScript. JavaScript passes in its clocks with each tick, but native code also runs
+//! between ticks. If the last tick reported 5,000 ms, and 3 ms have passed since, `Clocks::now` returns 5,003 ms.
+
 use crate::io::Instant;
 use crate::storage::Now;
 

@@ -1,4 +1,8 @@
-//! Exports checksums, memory copies and record batch inspection to JavaScript.
+//! Exports the functions of `protocol/records` that TypeScript needs when it handles a record batch itself: checksums,
+//! decompression, recompression, and the checks of a produced batch against its topic's rules. None of them keeps state.
+//!
+//! A *visitor* is an untrusted client with a limited token, typically a web page. Its batches are checked and then encoded again
+//! by the node. A *state topic* is a compacted topic in which each key must be in the partition that its hash selects.
 
 use super::failure::{BindingFailure, FailureCode};
 use super::shared_memory::SharedMemory;

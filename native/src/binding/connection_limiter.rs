@@ -1,4 +1,8 @@
-//! Exports the connection limiter, which counts the clients of all data threads together.
+//! Exports the connection limiter, which limits the node's client connections in total and for each address. Several threads
+//! accept clients, so they must share one count. One thread creates the limiter, and the others open it by its id.
+//!
+//! Native sockets are counted by the network layer itself. The methods here let JavaScript count the connections and descriptors
+//! that it holds outside that layer.
 
 use super::guarded;
 use super::registry::Registry;

@@ -1,6 +1,13 @@
 //! Exports the Raft metadata log to JavaScript. Only `found_with`, `await_write` and `close` wait for the disk.
 //!
 //! Runs on the thread that opened the data directory, because it shares that directory's `Io`.
+//!
+//! `Io` is the interface for asynchronous file operations. The *journal* is the file that stores the log. A *member* is one copy
+//! of the log: a voter, or a learner that only follows. The *quorum epoch* is Raft's term.
+//!
+//! TypeScript supplies the time and the network. It feeds Raft with `tick`, `step` and `propose`, and gets the committed entries
+//! and the messages to send from `process_ready`. When `state` says that a write is needed, it calls `begin_write`, and then
+//! `poll_write` until that write is durable.
 
 use super::data_directory::Directory;
 use super::event_abi::exact;

@@ -1,5 +1,17 @@
-//! Exports a thread's cursors (`push/`), which run with its fast path. `push/cursors.rs` describes the calls, and `push/mod.rs`
-//! their arguments.
+//! Lets TypeScript control the native code that pushes records to this thread's WebSocket subscribers (`push/`). This file only
+//! converts arguments and results. `push/cursors.rs` describes each call.
+//!
+//! - An *outlet* is a client's connection. Its *allowance* is the bytes of its quota that have been charged in advance.
+//! - A *subscription* belongs to an outlet. Its *credit* is the bytes that the client is ready to receive.
+//! - A *feed* is the new batches of one partition, read once for all subscribers on this thread. A *matcher* filters a feed.
+//! - A *cursor* is one subscription's position in one feed.
+//! - A *table* is a subscription to the latest record of each key. It follows a *view*, the node's copy of those records.
+//!
+//! TypeScript opens these under ids of its own choice. Native code pushes what is in memory, and asks for everything else through
+//! `take_events`, such as a read for a cursor that has fallen behind.
+//!
+//! A *scan* (`BindingScan`) filters batches that TypeScript reads. The caller repeats `step`, which may ask for a read or for a
+//! batch to be decompressed. Once a step says that the scan is done, `finish` returns the pushes.
 
 use super::codec::latin1;
 use super::fast_path::{BindingFastPath, FastPathDriver};

@@ -7,6 +7,10 @@
 //! ```
 //! The lock is held until the directory and all its stores are released, so that no other process can open the directory
 //! while writes may still be in flight.
+//!
+//! A *shard* is one thread's share of the partitions, and a *store* is its storage engine. Each shard has a write-ahead
+//! *journal*, which recovery replays. The *catalogue* is the list of topics, which is read from the Raft metadata log. `Io` is
+//! the interface for asynchronous file operations. A node with several drives opens one data directory on each.
 
 use super::consensus::BindingConsensus;
 use super::event_abi::exact;

@@ -25,6 +25,10 @@
 //!    14 repair noticed there are repair notices to take
 //! ```
 //! ts/native/log-events.ts is the decoder.
+//!
+//! A *store* is the storage engine of one *shard*, which is one thread's share of the node's partitions. A *lease* keeps a file
+//! open for a reader, and a *file region* is a range of a segment that is sent with sendfile. The three *details* of a failure
+//! are the numbers for its message: `too-large`, for example, has the batch's size, the limit and 0.
 
 use super::guarded;
 use crate::protocol::records::batch::BatchError;

@@ -7,6 +7,18 @@
 //!   JavaScript tick ───────────────────────────────┘
 //! ```
 //! None of this runs while JavaScript is inside a call into the network layer or the store.
+//!
+//! The *fast path* is the Rust code that serves routine produce and fetch requests without entering JavaScript. A *data thread*
+//! has client sockets and a *store*, the storage engine of its share of the partitions (its *shard*). Other threads send it
+//! batches through a *ring* in shared memory, and results through its *mailbox*.
+//!
+//! `BindingFastPath` is how TypeScript installs its decisions in advance. A request that they do not cover takes the *slow path*,
+//! which means that TypeScript serves it:
+//!
+//! - A *policy* says where a topic's partitions are, and which batches may be appended.
+//! - A connection is *admitted* once it has authenticated and its batches need no validation by TypeScript.
+//! - A *grant* lets one connection read or write one topic. A *visitor*, an untrusted client, gets one with extra rules.
+//! - An *allowance* is the bytes of a quota that have been charged in advance to one connection.
 
 use super::clocks::Clocks;
 use super::codec::{BindingTopicRules, BindingVisitorRules};

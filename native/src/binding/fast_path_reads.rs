@@ -1,4 +1,9 @@
-//! Exports the fast path's fetch sessions.
+//! Lets TypeScript use the Kafka fetch sessions (KIP-227) that are kept in Rust. One connection's Fetch requests may be served by
+//! native code (the *fast path*) or by TypeScript (the *slow path*), and both must see the same session.
+//!
+//! For a request that it serves, TypeScript (ts/gateway/kafka/fetch-session.ts) first calls `accept_fetch`. That expands an
+//! incremental request into one that lists all partitions of the session. After reading them, it calls `record_fetch_response` to
+//! learn which partitions are unchanged, and leaves those out of the response.
 
 use super::borrowed_array::BorrowedArray;
 use super::fast_path::BindingFastPath;

@@ -1,5 +1,13 @@
-//! Exports both ends of forwarding: `fast_path/forwarder.rs` and `fast_path/forwarded.rs`. The calls only queue their frames,
-//! which the thread's next tick sends.
+//! Exports the forwarding of produced batches to a leader on another node, which lets a WebSocket client connect to only one
+//! node. Batches travel over a *link*, a TCP connection to one thread of the other node that replication also uses. A link's
+//! *window* limits the number and the size of the batches that have no response yet.
+//!
+//! - The sending node (`fast_path/forwarder.rs`) calls `open_forwarding` and `forward`, and gets the results from
+//!   `take_forwarder_events`. A *route* lets native code forward a partition's later batches without JavaScript.
+//! - On the leader (`fast_path/forwarded.rs`), `take_forwarded_events` returns the batches that native code did not accept by
+//!   itself. JavaScript responds to each with `respond_to_forwarded`.
+//!
+//! The calls only queue their frames, which the thread's next tick sends.
 
 use super::data_directory::durability_name;
 use super::event_abi::exact;

@@ -1,5 +1,11 @@
-//! Exports the moves of partitions between shards (storage/handover.rs). A released partition waits in native memory that the
-//! shards share, and JavaScript only tells each shard when to take its next step.
+//! Exports the steps of a *handover*, which moves a partition between two running shards of a node (storage/handover.rs). A
+//! *shard* is one thread's share of the partitions. JavaScript only tells each shard when to take its next step:
+//!
+//! 1. The old shard *releases* the partition (`start_operation` in `store.rs`). Its state then waits in `MovedPartitions`, in
+//!    native memory that the shards share.
+//! 2. The new shard *adopts* it (`adopt_released`). The adoption has *settled* once that shard's checkpoint is durable.
+//! 3. The old shard *forgets* it (`forget_released`), and writes a checkpoint without it.
+//! 4. The new shard calls `end_handover`, after which the partition may be deleted or moved again.
 
 use super::data_directory::{find_directory, partition_id};
 use super::event_abi::exact;
@@ -15,7 +21,8 @@ use std::collections::HashMap;
 /// The partitions that have left their default shard in this run. Recovery puts them all back.
 #[derive(Default)]
 pub(super) struct MovedPartitions {
-    /// An entry outlives its partition. A new replica must be created by the shard that holds the tombstone (rule 10).
+    /// The shard that last adopted each partition. An entry stays after its partition is deleted, because a new replica must be
+    /// created by the shard that holds the deleted one's renamed directory (durability.md rule 10).
     owners: HashMap<PartitionId, u32>,
     released: HashMap<PartitionId, Box<Handover>>,
 }

@@ -1,5 +1,9 @@
-//! Exports the key indexes (`key_index/`). The shard's thread opens them and shows them their logs. Any thread may then read one
-//! by its id.
+//! Exports the key indexes (`key_index/`). A replica's *key index* is a set of files that list where each key's records are, so
+//! that a read by key need not scan the log. One such read is a *select*.
+//!
+//! The thread that owns a partition does no I/O for its index. In `update_key_index` it only hands over a snapshot of the log's
+//! state, and an *indexer* thread then extends the files. Any thread may call `select_by_key` with the index's id, and a *reader*
+//! thread runs the select. Each drive has its own pools of indexers and readers.
 
 use super::codec::latin1;
 use super::cursors::{BindingBatchRange, client_id};
@@ -19,7 +23,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 const IS_SIMULATED: bool = cfg!(feature = "simulation");
-/// Selects mostly wait for the drive.
+/// The most selects of one shard that run at once. Several are allowed, because a select mostly waits for the drive.
 const READERS_PER_SHARD_MAX: usize = 4;
 const READERS_PER_DRIVE_MAX: usize = 32;
 const INDEXERS_PER_DRIVE_MAX: usize = if IS_SIMULATED { 0 } else { 16 };
@@ -52,7 +56,7 @@ pub(super) struct KeyIndexes {
     /// One job at a time, so that the work on a directory stays in order.
     indexer: JobQueue<RepeatedJob>,
     readers: Arc<JobQueue<RepeatedJob>>,
-    /// By partition handle, each with its id.
+    /// The open indexes by partition handle, each with its id in `INDEXES`.
     open: BTreeMap<u32, (u32, Arc<OpenIndex>)>,
 }
 

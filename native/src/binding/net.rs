@@ -4,6 +4,11 @@
 //!
 //! Runs on its data thread, next to the store. JavaScript must keep the memory it provided alive until `release`: the
 //! receive pool, the rings, and each oversize buffer until it is returned.
+//!
+//! `tick` returns the socket events, such as a received frame, and `flush` sends the responses. `net_abi.rs` describes how both
+//! are encoded. Frames are received into the *pool*. For a frame that is too large for it, JavaScript is asked for an *oversize
+//! buffer*. A *ring* is shared memory that carries batches to a *store*, the storage engine of one thread. The *fast path* is the
+//! Rust code that serves routine produce and fetch requests without entering JavaScript.
 
 use super::borrowed_array::BorrowedArray;
 use super::clocks::Clocks;

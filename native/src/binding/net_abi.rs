@@ -42,6 +42,11 @@
 //!             word 4   four words per connection: connection, parts accepted, bytes accepted of the next part, bytes buffered
 //! ```
 //! ts/native/net-abi.ts is the JavaScript side.
+//!
+//! Events go to JavaScript. Commands, parts and posts come from it. A *part* is a range of bytes that `BindingNet::flush` sends,
+//! and a *post* is the same for `BindingNet::send_buffered`, which WebSockets use. The bytes are in *scratch*, one buffer that is
+//! passed with the call, or in a *view*, one of the other arrays that are passed with it. A *file region* is a range of a segment
+//! file. Both calls report their result in the *flushed* layout.
 
 use super::event_abi::{exact, index_of};
 use super::fast_path::FastPathDriver;

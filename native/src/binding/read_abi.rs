@@ -1,5 +1,12 @@
-//! Encodes the results of reads as numbers in a `Float64Array` that JavaScript provides. A word is one array element.
-//! ts/native/slices.ts and ts/native/tails.ts are the decoders.
+//! Encodes the results of partition reads for `store.rs`, as numbers in a `Float64Array` that JavaScript provides. A *word* is
+//! one array element. ts/native/slices.ts and ts/native/tails.ts are the decoders.
+//!
+//! No batch is copied. Recent batches are still in a *ring*, the shared memory through which they were produced, so a result only
+//! lists *slices*: where in a ring each batch is. Older batches can be returned as a *file region*, a range of a segment that is
+//! sent with sendfile.
+//!
+//! Each read starts with its *bounds*: five offsets that say where the log starts and ends, and how far compaction has come. A
+//! *tail* is the newest batches of a partition that readers are waiting on, with the partition's offsets.
 
 use super::event_abi::{FILE_REGION_WORDS, STORE_CODES, encode_file_region, exact, index_of, read_failure};
 use crate::storage::log::partition::Partition;

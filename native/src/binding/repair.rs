@@ -1,4 +1,12 @@
-//! Exports the steps of the scrub and of repair to the shard's thread (storage/repair).
+//! Exports the steps that find and repair damaged segments (storage/repair). The *scrub* reads all segments in the background,
+//! and *repair* restores damaged batches from another replica. ts/broker/repair decides when to take each step:
+//!
+//! 1. `check_segment` verifies part of a segment, and reports the first damaged batch.
+//! 2. `copy_batches`, on another replica, reads the batches from that offset on.
+//! 3. `patch_segment` writes them over the damage.
+//!
+//! Each call only starts its step, on the thread that owns the partition. `take_repair_notices` later returns the outcomes by
+//! request id, together with the *suspects*: segments in which a read or recovery has met damage.
 
 use super::event_abi::exact;
 use super::guarded;

@@ -1,4 +1,7 @@
-//! Roles and ISR proposals as JavaScript sees them. ts/model/replication.ts describes their fields.
+//! The objects in which JavaScript and the storage engine (`store.rs`) exchange replication state. A *role* is a partition's
+//! state as the controller has committed it: its leader, epochs, replicas, in-sync replicas (ISR) and eligible leader replicas
+//! (ELR). An *ISR proposal* goes the other way: a leader asks the controller to change the ISR. ts/model/replication.ts describes
+//! the fields.
 
 use crate::storage::replica::{IsrProposal, RoleAssignment};
 use napi_derive::napi;

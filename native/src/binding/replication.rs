@@ -4,6 +4,11 @@
 //!   link epoll, timer ─────────────────────────────┐
 //!   I/O completions, JavaScript tick, fast path ───┴─► Replicator::run ─► fast path ─► JavaScript, if it has work
 //! ```
+//!
+//! A *shard* is one thread's share of the partitions, and its *store* is their storage engine. A *link* is a TCP connection
+//! between two shards of different nodes. The follower's JavaScript dials it, and both ends then hand their sockets to `adopt`.
+//! The *fast path* is the Rust code that serves routine produce and fetch requests without entering JavaScript. It also uses the
+//! links, to forward clients' batches to leaders on other nodes.
 
 use super::clocks::Clocks;
 use super::data_directory::partition_id;
@@ -44,7 +49,8 @@ impl ReplicationSlot {
     /// Call this after using the store, before the fast path has opened or after its sockets have closed.
     pub fn run(&self, store: &mut Store, now: Now) {
         self.run_with(store, now, Replicator::run);
-        // The thread has offered no window for forwarded batches yet, or is about to close its links.
+        // Frames for the fast path can be dropped here. Either this thread has not yet allowed other nodes to forward batches to
+        // it, or it is about to close its links.
         self.exchange(&mut ForwardedFrames::default());
     }
 

@@ -1,5 +1,9 @@
-//! Rings in memory that JavaScript allocates. JavaScript's own readers and writers, for rings with one producer, are in
-//! ts/rpc/ring. It writes batches through the native writer. The native reader is exported for tests.
+//! Exports *rings*: circular buffers in shared memory that carry messages and batches between threads (`ring/layout.rs` describes
+//! them). JavaScript allocates the memory. Each message is a *slot*. A *lease* lets another thread read slots in place, by
+//! keeping their memory from being reused. A *doorbell* wakes the thread at the other end.
+//!
+//! JavaScript has its own readers and writers for rings with one producer, in ts/rpc/ring. Rings of batches have several
+//! producers, so it writes those through `BindingRingWriter`. `BindingRingReader` is exported for tests.
 
 use super::shared_memory::SharedMemory;
 use super::wakeup::BindingDoorbell;

@@ -5,6 +5,14 @@
 //!   open ──► tick / wait … ──► close: drains and checkpoints; `takeEvents` returns the last events ──► release: frees memory
 //!                └──────────────────── release without close: equivalent to a crash, and equally safe ──────┘
 //! ```
+//!
+//! A *shard* is one thread's share of the node's partitions, and its *store* is their storage engine. Calls name a partition by
+//! its *handle*, an integer that is valid only in this store. Batches arrive through *rings*, circular buffers in shared memory.
+//! Only an *oversize* batch, which does not fit in a ring, is passed in a call.
+//!
+//! A *tick* is one bounded round of the store's work. A call that needs the disk takes a request id and returns at once. A later
+//! tick reports its result as an event with that id (`event_abi.rs`). Other files in this folder add methods for compaction,
+//! transactions, repair and so on.
 
 use super::borrowed_array::BorrowedArray;
 use super::cleaning::Passes;

@@ -1,4 +1,13 @@
-//! Exports the store's calls for transactions. Markers arrive through the rings, like any other batch.
+//! Exports the storage engine's calls for Kafka transactions. Commit and abort markers need no call of their own, because they
+//! are appended like any other batch.
+//!
+//! *Verification* (KIP-890) keeps a late batch from opening a transaction that no coordinator would end. Before a producer's
+//! first transactional batch in a partition, TypeScript calls `begin_verification`, which returns a number called the *guard*. It
+//! then asks the coordinator whether the transaction includes the partition, and passes the guard to `confirm_verification`. That
+//! call fails if the guard has become *void* in the meantime.
+//!
+//! `find_aborted` lists the aborted transactions that a `read_committed` fetch must report. `open_transactions` lists the oldest
+//! open ones, which hold back the last stable offset.
 
 use super::event_abi::{exact, rejection_words};
 use super::guarded;

@@ -1,4 +1,9 @@
-//! Doorbells between threads, and the JavaScript callbacks that a doorbell or an `Io` completion triggers.
+//! Lets one thread wake the JavaScript of another, and lets completed file I/O wake the JavaScript of its own thread.
+//!
+//! A *doorbell* is an eventfd with a flag. A thread creates its own, and sends the id to other threads, which *ring* it when they
+//! have work for that thread. `watch_doorbell` makes the owner's event loop run a callback each time (`poll.rs`). Each doorbell
+//! comes with a *mailbox*, through which other threads reach this thread's native request handling (`fast_path/`) instead of its
+//! JavaScript.
 
 use super::poll::{NativeHandler, Poll, Source};
 use super::registry::Registry;

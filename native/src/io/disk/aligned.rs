@@ -1,3 +1,5 @@
+//! Buffers for direct I/O (`O_DIRECT`), which needs memory that starts and ends on a block boundary.
+
 use crate::io::{BLOCK_SIZE, LARGE_PAGE_SIZE, SharedSlice, prefer_large_pages};
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::sync::Arc;

@@ -1,3 +1,6 @@
+//! Validates a file operation (`Op`) before it runs. The io_uring, thread pool and simulated implementations of `Io` share these
+//! checks, so a wrong position or alignment fails in the same way on every machine and in the simulator.
+
 use super::file_table::FileTable;
 use crate::io::{BLOCK_SIZE, FileId, IOV_MAX, IoError, IoResult, Op, SharedSlice};
 

@@ -1,3 +1,10 @@
+//! The table of open files that the io_uring and thread pool implementations of `Io` share. Callers know a file only by its
+//! `FileId`. The table maps that to a descriptor or an io_uring slot (`T`), and counts the file's operations in flight, so that a
+//! close can wait for them.
+//!
+//! The low 20 bits of an id are an index into the table, and the high 12 bits count the uses of that entry. If the first file in
+//! entry 5 is closed and another takes its place, the old id (use 1, entry 5) does not match the new one (use 2, entry 5).
+
 use crate::io::{FileId, Token};
 
 const INDEX_BITS: u32 = 20;

@@ -1,3 +1,7 @@
+//! Creates an `Io`, the interface through which a thread does file operations. Threads that serve clients use io_uring, or a pool
+//! of threads that make blocking calls (the *fallback*) where the machine forbids io_uring. Threads that may block, such as those
+//! for compaction and key indexes, use `BackgroundIo`.
+
 use crate::io::{BackgroundIo, FallbackIo, Io, UringIo};
 use std::path::Path;
 

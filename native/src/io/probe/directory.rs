@@ -1,3 +1,7 @@
+//! Finds out what a data directory's file system offers, for `millrace doctor`: free space, direct I/O and its alignment, and
+//! whether the kernel reports cached pages. A running node also uses `space` to watch its free space, and `hold_space` to reserve
+//! some.
+
 use crate::io::error::checked;
 use crate::io::{AlignedBuffer, BLOCK_SIZE, IoError, IoResult, SharedFile};
 use std::ffi::CString;

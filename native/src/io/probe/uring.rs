@@ -1,3 +1,6 @@
+//! Tests whether this machine allows io_uring, and which of its optional setup flags the kernel has. `millrace doctor` reports
+//! the result.
+
 use crate::io::IoResult;
 use io_uring::IoUring;
 

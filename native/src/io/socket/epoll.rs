@@ -17,7 +17,7 @@ pub struct EpollSockets {
     epoll: OwnedFd,
     events: Vec<libc::epoll_event>,
     iovecs: Vec<libc::iovec>,
-    /// If present, it takes the calls that have several transfers.
+    /// If present, a call with several receives or sends submits them all through io_uring, in one system call.
     uring: Option<UringTransfers>,
     system_calls: u64,
 }

@@ -9,6 +9,9 @@
 //!   11+ rack
 //!   tags: 0 cluster, from 12; 1 replica and its epoch, from 15
 //! ```
+//!
+//! A number before a field gives the versions that have it: `7+` means from version 7 on, and `..14` up to version 14. Only the
+//! full request that stands for an incremental one of a fetch session is ever encoded.
 
 use super::reader::Reader;
 use super::request::FETCH;

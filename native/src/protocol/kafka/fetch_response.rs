@@ -5,6 +5,9 @@
 //!   topics: name or id · partitions: index i32 · error i16 · high watermark i64 · last stable offset i64 · 5+ log start i64
 //!                                    · aborted transactions · 11+ preferred read replica i32: -1 · records
 //! ```
+//!
+//! A number before a field gives the versions that have it: `7+` means from version 7 on. The encoded bytes have a *gap* wherever
+//! a partition's records belong, and the sender inserts them there.
 
 use super::fetch_request::FetchRequest;
 use super::request::FETCH;

@@ -1,6 +1,13 @@
-//! Rules out the records that can neither match a search nor count as undecoded, so that JavaScript tests only a few.
-//! packages/protocol/src/search-text.ts defines the spellings of a text. test/integration/http/search-scan.test.ts compares the
-//! two.
+//! Speeds up a search for text in a topic. Testing a record in JavaScript is slow, so this file first scans the raw bytes of a
+//! batch and rules out the records that certainly do not match. JavaScript (through ts/native/prefilter.ts) tests only the rest.
+//!
+//! Say the search is for `kiss`. The value `{"a":"hug"}` is ruled out, and `{"a":"KISS"}` is kept. But `{"a":"\u006biss"}` and
+//! `{"a":"kiß"}` match too, although they lack those four bytes. So a record is also kept if it has one of the sequences in
+//! `HIDING`, which can turn into ASCII. The same goes for a record that has a schema ID, because it is decoded before it is
+//! searched, and for one that is too large to decode, because the search must count it as *undecoded*.
+//!
+//! packages/protocol/src/search-text.ts defines which spellings count as the same text. test/integration/http/search-scan.test.ts
+//! compares the two files.
 
 use super::varint::{take_varint, take_varlong};
 
@@ -21,7 +28,7 @@ const LANES: usize = 32;
 pub struct Prefilter<'text> {
     /// ASCII that every match contains in some spelling. It is not empty.
     pub text: &'text [u8],
-    /// If set, that holds only for values that start with "{".
+    /// Set if the search is for a field of a JSON value. Then only a value that starts with "{" can be ruled out.
     pub is_field: bool,
     /// A record beyond these limits counts as undecoded.
     pub size_max: usize,

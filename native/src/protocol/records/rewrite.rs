@@ -7,7 +7,8 @@ use super::decode::{Input, RecordError, RecordParser, split_payload};
 use super::scan::DECOMPRESSED_SIZE_MAX;
 use super::varint::{take_varlong, varint_size, write_varint};
 
-/// A delete horizon adds up to 10 bytes to each record, and the smallest record has 7.
+/// The factor by which a rewrite can enlarge a batch's records. A delete horizon, the time after which tombstones may be removed,
+/// becomes the base of every timestamp delta. That adds up to 10 bytes to each record, and the smallest record has 7.
 const GROWTH_MAX: usize = 3;
 /// Tried in order if a rewritten batch is too large. Every client reads gzip, but only zstd finds repeats that are far apart.
 const DENSER: [(Compression, i32); 2] = [(Compression::Gzip, 9), (Compression::Zstd, 19)];

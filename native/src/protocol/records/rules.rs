@@ -2,6 +2,9 @@
 //!
 //! The fast path applies them to each batch that it receives. It leaves a batch that breaks one to TypeScript, which calls this
 //! code again to learn which records to name in the error.
+//!
+//! A *visitor* is an untrusted client with a limited token. The *fast path* is the Rust code that serves routine produce and
+//! fetch requests without entering JavaScript.
 
 use super::batch::{BatchHeader, NO_TIMESTAMP};
 use super::scan::RecordSummary;

@@ -4,6 +4,9 @@
 //! client chose. Every record gets the node's time, and headers that name its author. The result is an ordinary producer's batch,
 //! so a leader on another node needs to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever
 //! its timestamp.
+//!
+//! A *visitor* is an untrusted client with a limited token, typically a web page. The visitor that writes a record is its
+//! *author*.
 
 use super::batch::{Attributes, BatchRules, validate};
 use super::build::{BatchBuilder, NewRecord};

@@ -1,3 +1,8 @@
+//! Runs one file operation as blocking system calls, on a worker thread (`pool.rs`). The submitting thread first converts its
+//! `Op` into a `Call`, which has a raw descriptor and C strings, so that the worker needs no access to the table of open files.
+//!
+//! A *bounce buffer* is block-aligned memory into which bytes are copied before they are written with `O_DIRECT`.
+
 use crate::io::disk::calls::{DIRECTORY_PERMISSIONS, FILE_PERMISSIONS, c_string, iovec, open_flags};
 use crate::io::disk::direct_io::{BOUNCE_BUFFER_SIZE, copy_to, take_front};
 use crate::io::error::{checked, retry_on_eintr};

@@ -1,3 +1,12 @@
+//! Runs an `Io`'s blocking system calls on worker threads, and brings the results back to the thread that submitted them.
+//!
+//! Each drive has two sets of workers (`IoThreads`), which its shards share. A *shard* is one thread's share of the partitions.
+//! One set runs the calls that acknowledgements wait for: durable writes, such as those to the write-ahead journal, and the
+//! copies into aligned memory that direct writes need. The other set runs everything else.
+//!
+//! Each shard has a `Pool` with four queues, and the constants below limit how many jobs of each queue run at once. A shard with
+//! a long backlog of syncs therefore cannot occupy all the workers, and its journal writes do not queue behind those syncs.
+
 use super::call::Call;
 use crate::io::os::workers::{JobQueue, Work, Workers};
 use crate::io::{EventFd, FileId, IoResult, OpenMode, Token};
@@ -6,13 +15,15 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 /// Enough for 32 shards that each have three journal writes in flight (`journal-writes-max`) while they extend their journals.
 const SYNCED_PER_DRIVE_MAX: usize = 128;
-/// A shard's journal writes, the extension of its journal and its checkpoint record.
+/// The most durable writes of one shard that run at once: its journal writes, the extension of its journal and its checkpoint
+/// record.
 const SYNCED_PER_SHARD_MAX: usize = 8;
 const COPIES_PER_SHARD_MAX: usize = 2;
-/// Without io_uring, the syncs of a round of direct appends or of a checkpoint. Syncs that overlap share their flushes.
+/// The most syncs of one shard that run at once. This queue is used only without io_uring, when a shard syncs many segments
+/// together, as for a checkpoint. Syncs that overlap share their flushes.
 const SYNCS_PER_SHARD_MAX: usize = 16;
 const OTHERS_PER_DRIVE_MAX: usize = 64;
-/// Two read-aheads and, without io_uring, four other calls.
+/// The most other calls of one shard that run at once: enough for two read-aheads and, without io_uring, four more.
 const OTHERS_PER_SHARD_MAX: usize = 6;
 
 /// The I/O threads of one drive. Durable writes and copies have their own, so that they never queue behind background work.

@@ -1,3 +1,6 @@
+//! Writes an I/O trace: a file that lists every file operation of a node with its result, from which a test rebuilds the states
+//! that a power cut could have left on the disk. `TraceIo` (`mod.rs`) calls this, and `format.rs` encodes the records.
+
 use super::format::{frame, header, put_complete, put_note, put_submit};
 use crate::io::{IoError, IoResult, Op};
 use std::fs::File;

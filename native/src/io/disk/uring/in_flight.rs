@@ -1,3 +1,7 @@
+//! What `UringIo` remembers about each operation that the kernel has not completed yet. A completion carries only a number and a
+//! result. That number is an index into `InFlightTable`, which has the submitter's token, the `Stage` that says what to do with
+//! the result, and the memory that the kernel uses until then.
+
 use super::direct_writes::DirectWrite;
 use crate::io::{FileId, SharedSlice, Token};
 use std::ffi::CString;

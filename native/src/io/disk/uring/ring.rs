@@ -1,3 +1,10 @@
+//! The queues of one io_uring instance, and the eventfd that wakes the thread's event loop when an operation completes. `UringIo`
+//! (`mod.rs`) builds the entries and interprets their results.
+//!
+//! An entry passes through three queues. It is *staged* when its operation is submitted, joins the *backlog* at the next flush,
+//! and moves to the kernel's submission queue as soon as the completion queue is certain to have space for its result. To *reap*
+//! is to take the results out of the completion queue.
+
 use crate::io::disk::calls::iovec;
 use crate::io::os::doorbell::is_readable_within;
 use crate::io::{EventFd, IoResult, SharedSlice};
@@ -14,7 +21,7 @@ const ENTER_GETEVENTS: u32 = 1;
 /// The most kernel workers. A sync, or a write that extends a file on ext4, occupies one until the device has responded. The
 /// default of four for each core would keep the queue shallow, and make journal writes wait behind background work.
 const WORKERS_MAX: u32 = 128;
-/// The most registered buffers. Further ones are used without.
+/// The most buffers that are registered with the kernel. Further buffers still work, but are not registered.
 const BUFFERS_MAX: u32 = 64;
 
 /// One io_uring instance and its wake-up eventfd. Handles submission, reaping and wake-ups at the level of queue entries.

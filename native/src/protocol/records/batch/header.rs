@@ -1,3 +1,6 @@
+//! Parses the 61-byte header of a Kafka record batch (magic 2). `mod.rs` shows the layout. This file makes only the checks that
+//! every reader needs. `validate.rs` adds the CRC and the rules for appending.
+
 use super::{
     ATTRIBUTES_AT, BatchError, CRC_AT, FIRST_TIMESTAMP_AT, HEADER_SIZE, LEADER_EPOCH_AT, LENGTH_AT, MAGIC, MAGIC_AT,
     MAX_TIMESTAMP_AT, OFFSET_MAX, PREFIX_SIZE, PRODUCER_ID_AT, RECORDS_COUNT_AT, field,

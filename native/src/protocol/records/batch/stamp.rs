@@ -1,3 +1,7 @@
+//! Changes header fields of an encoded Kafka record batch in place, which is called *stamping*. A leader stamps the base offset
+//! and its epoch on append, and the time if the topic uses `LogAppendTime`. Compaction and recompression stamp the fields that
+//! describe the new records. `mod.rs` shows the layout of the header.
+
 use super::{
     ATTRIBUTES_AT, Attributes, CRC_AT, FIRST_TIMESTAMP_AT, LENGTH_AT, MAX_TIMESTAMP_AT, PREFIX_SIZE, PRODUCER_ID_AT,
     RECORDS_COUNT_AT, field,

@@ -1,3 +1,6 @@
+//! Checks a Kafka record batch before it is appended or trusted: its size, its CRC and its header fields. The rules depend on
+//! where the batch comes from (`Origin`). The records inside are checked separately, by `records/scan.rs`.
+
 use super::header::check_prefix;
 use super::{ATTRIBUTES_AT, BatchError, BatchHeader, CRC_AT, HEADER_SIZE, NO_PRODUCER_ID, NO_TIMESTAMP, TIMESTAMP_MAX, field};
 use crate::protocol::records::crc32c::crc32c;
