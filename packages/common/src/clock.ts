@@ -1,6 +1,8 @@
-// Interfaces between the subsystems. ts/broker supplies the real implementations, and simulators supply fakes. Every
-// completion callback is called exactly once, on the caller's thread, and never before the call that received it has
-// returned.
+// The source of time and timers for nodes and clients. Code takes a `Clock` instead of calling `Date.now` or `setTimeout`, so
+// that tests and simulators can control the time.
+//
+// A node does not trust its system clock alone, because a clock that is a year ahead would make retention delete everything. It
+// uses the cluster's time, and expires nothing until a majority of the nodes has confirmed that time (`expiryTimeOf`).
 
 export interface Clock {
   /** Monotonic time, for ages, delays and deadlines. */

@@ -1,3 +1,7 @@
+// Compiles regular expressions that come from outside, such as a consumer group's topic pattern. JavaScript's own engine
+// backtracks, so a pattern like `(a+)+b` could block a thread for minutes. RE2 matches in linear time, but compiling can still be
+// slow, so the limits here reject an expensive pattern before the library sees it.
+
 import { RE2JS } from 're2js';
 import { failed, ok, type Result } from './result.js';
 

@@ -1,5 +1,8 @@
 // A loop whose length a client chooses is written as a generator, so that it can give up the thread in the middle.
 // Its caller, usually `RequestQueue`, decides at each `yield` whether it continues now or in a later turn of the event loop.
+//
+// Say a request names 1,000 partitions. Its loop calls `isEndOfStep` for each, and so yields after every 64, which is 15 times. A
+// request with 10 partitions never yields.
 
 /** Work that may pause at each `yield`. Cluster metadata and ACLs can change during a pause. */
 export type Stepwise<T = void> = Generator<void, T, void>;

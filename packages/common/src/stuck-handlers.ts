@@ -1,3 +1,10 @@
+// Enforces the equivalent of Kafka's max.poll.interval.ms for the SDK's consumers and queue workers, for Streams and for
+// Connect's sinks. A handler that never returns would otherwise hold its records forever, while its process keeps sending
+// heartbeats.
+//
+// The owner, called the *host*, calls `start` and `end` around each piece of *work*, such as one record. It is told when the
+// oldest work has run for too long, and again when no work is over the limit any more.
+
 import type { Clock } from './clock.js';
 
 interface StuckHandlersHost<T, E> {

@@ -1,5 +1,12 @@
 // Divides partition numbers among the members of a group. The member that has number 3 reads partition 3 of every topic.
 // The `copartitioned` assignor uses this, and so does a Streams instance, to find the tasks that it would inherit from another.
+//
+// Say two members read a topic with 2 partitions and one with 6. Dividing the numbers 0 to 5 evenly is not enough, because one
+// member could get both 0 and 1, and so all of the first topic. The numbers are therefore divided in stages, one for each
+// partition count: first 0 and 1, one for each member, and then 2 to 5, two for each.
+//
+// In each stage, a number stays with its previous owner while that member has no more than its share. Otherwise it goes to the
+// member that a hash of the members' names prefers, or failing that to another one that lacks its share.
 
 import { isEndOfStep, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 

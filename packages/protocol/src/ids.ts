@@ -1,3 +1,5 @@
+// The ways to identify a topic or partition, by topic ID or by name, and the conversions between an ID's 16 bytes and its text.
+
 /** A topic's unique ID, as 32 hexadecimal digits. It is never reused, even after the topic is deleted. */
 export type TopicId = string & { readonly brand: 'topic-id' };
 
@@ -30,8 +32,6 @@ export interface PartitionName {
   readonly topicId: TopicId;
   readonly partition: number;
 }
-
-// The requests that a transaction coordinator serves. They are plain JSON, because they cross threads and nodes.
 
 export interface TopicPartition {
   readonly topic: string;

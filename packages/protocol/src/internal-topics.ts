@@ -1,3 +1,7 @@
+// The topic names that the cluster reserves for itself. Besides Kafka's internal topics there are *service topics*. Each holds
+// the state of a *service*, a feature such as the schema registry or backups that runs on its own thread as a client of its node.
+// A service writes with *imports*: appends that keep the offsets that the writer has chosen.
+
 /** The internal topic that stores committed offsets and group metadata. */
 export const offsetsTopic = '__consumer_offsets';
 /** The internal topic that stores the state of transactional IDs. */

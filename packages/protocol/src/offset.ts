@@ -1,3 +1,6 @@
+// The type of a record's offset, and the leader epochs that a consumer remembers beside its position. After an unclean election,
+// the new leader may lack the consumer's latest epoch. The earlier epochs then show where the two logs diverged.
+
 import { assert } from '@millrace/common/assert';
 
 /** A record's position in its partition. A JavaScript number is enough, because no log grows beyond the safe integer range. */

@@ -1,3 +1,9 @@
+// Derives from a topic's configs what a produced batch must meet: limits on timestamps, whether records need keys or schema IDs,
+// and the compression codec. The node enforces these rules when it receives a batch. Streams and Connect use them too, to find a
+// record that the topic would reject before they send it.
+//
+// A *state topic* is a compacted topic with `key.partitioner=murmur2`, in which each key has exactly one partition.
+
 import { filterLimits } from './record-filter.js';
 import {
   effectiveConfig,

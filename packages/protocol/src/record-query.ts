@@ -7,6 +7,10 @@
 //
 // A record must match all terms. A term with a leading "-", or with != for =, excludes records.
 // Text in double quotes is read like a JSON string.
+//
+// Text is compared after it has been *folded*: converted to lower case, with its accents composed (search-text.ts). A *run* is a
+// piece of a term's text that is plain ASCII, such as `timeout` in the term `timeout!`. Every match contains it in some spelling,
+// so a node can rule out most records by scanning their bytes for the run.
 
 import { tryParseJson } from '@millrace/common/json';
 import { composed, escapeLevelsMax, folded, plainRun, unescaped } from './search-text.js';

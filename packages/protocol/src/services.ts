@@ -1,4 +1,6 @@
-// What request servers, queue workers and the broker agree on.
+// Timeouts and limits that the SDK and the broker must agree on. A *request server* is an SDK client that consumes requests from
+// a topic and responds to them. A *queue worker* consumes from a share group. Both are group members that send heartbeats, and
+// lose their work to other members when their session times out.
 
 /** The bounds of the session timeout that an SDK member chooses, and its default for request servers and queue workers. */
 export const sessionTimeouts = { minMs: 3_000, defaultMs: 4_000, maxMs: 60_000 } as const;

@@ -1,3 +1,9 @@
+// Counters, gauges and histograms in shared memory. Each thread updates a buffer of its own, and the thread that serves /metrics
+// reads all buffers directly, so a scrape needs no message to a busy thread.
+//
+// A buffer is an array of doubles, called *words*. A *series* is a metric with one combination of labels. It takes one word for a
+// counter or gauge. A histogram with 16 bounds takes 18: one for each bound, one for larger values, and one for their sum.
+
 import { assert } from '../assert.js';
 import { layoutOf, type Metric, type MetricDefinitions, wordsPerSeries } from './definitions.js';
 

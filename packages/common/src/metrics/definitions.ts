@@ -1,3 +1,7 @@
+// Declares Prometheus metrics, and computes where their values are in a thread's shared memory (buffer.ts). A *series* is a
+// metric with one combination of labels, and a *word* is one double in that memory. The layout follows from the definitions
+// alone, so the thread that writes the values and the one that reads them agree on it.
+
 export type Kind = 'counter' | 'gauge' | 'histogram';
 
 export interface Metric<K extends Kind = Kind> {

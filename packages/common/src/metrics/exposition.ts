@@ -1,3 +1,6 @@
+// Builds the body of a /metrics response. It reads the values that each thread keeps in shared memory (buffer.ts), where a *word*
+// is one double, and adds those that are computed at scrape time (registry.ts).
+
 import type { MetricsBuffer } from './buffer.js';
 import { fullName, layoutOf, type Metric, wordsPerSeries } from './definitions.js';
 import type { MetricsRegistry } from './registry.js';

@@ -1,3 +1,7 @@
+// A small S3 client for backups, tiered storage and Connect's S3 connectors. It signs each request with AWS Signature Version 4,
+// and retries temporary failures with backoff. transport.ts sends the requests, and errors.ts decides which failures are
+// temporary.
+
 import { createHash } from 'node:crypto';
 import type { LookupFunction } from 'node:net';
 import { AwsV4Signer } from 'aws4fetch';

@@ -1,3 +1,7 @@
+// Turns a location such as s3://BUCKET/PREFIX and the AWS_* environment variables into the settings of an `S3Client`: the
+// endpoint, the region, the bucket's URL and the credentials. It also keeps this process's credentials from being sent to an
+// endpoint that a user has chosen.
+
 import { type CredentialSource, credentialsIn, type Environment, type S3Credentials, standardChain } from './credentials.js';
 import { S3Error } from './errors.js';
 

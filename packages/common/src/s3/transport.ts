@@ -1,3 +1,6 @@
+// The HTTP layer of `S3Client` (client.ts), which signs and retries the requests. A large transfer may take long, so the main
+// timeout counts the time in which no byte has moved, and not the time since the request began.
+
 import http from 'node:http';
 import https from 'node:https';
 import type { LookupFunction } from 'node:net';

@@ -1,4 +1,8 @@
 // What Connect workers and their clients exchange with a secured node. ts/gateway/http/connect.ts explains the steps.
+//
+// A *worker* is a process that runs connectors. A *caller* is a client that asks a worker for a change, over REST or by writing
+// to the workers' control topic. A record does not say who wrote it, so such a request carries a *ticket*, the node's proof of
+// its sender. A connector's *owner* is the caller whose permissions it runs with.
 
 import { type Action, actions } from '../security/actions.js';
 

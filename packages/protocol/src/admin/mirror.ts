@@ -1,4 +1,9 @@
-// Mirrors, as the REST API, the CLI and the console see them.
+// The types and constants of mirrors, shared by the REST API, the CLI and the console. A *mirror* copies topics from another
+// cluster, its *source*. In `link` mode it keeps a read-only copy with the same offsets. In `aggregate` mode it produces the
+// records again, so they get new offsets.
+//
+// A *cut-over* moves the applications from the source to this cluster. It needs a *promotion*, which ends the copying and makes a
+// link's topics writable. A *failback* returns to the source afterwards.
 
 import type { MirrorDefinition, MirrorFailback, MirrorProblem, MirrorStatus, MirrorSummary } from './generated/api.js';
 

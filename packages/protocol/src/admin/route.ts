@@ -1,4 +1,6 @@
-// What the SDK knows about an admin operation. Unlike ./operations, this needs no TypeBox.
+// The description of one admin REST route, from which the SDK builds a method: its HTTP method and path, how the method's
+// arguments map to the request, and whether it may be retried. The routes are generated from the declarations in ./operations,
+// whose schema.ts explains the fields. These types are separate so that clients need not load TypeBox.
 
 /** The parts of JSON Schema that the functions of ./operations/schema.ts produce. */
 export interface JsonSchema {
@@ -21,7 +23,10 @@ export interface JsonSchema {
   readonly pattern?: string;
 }
 
-/** The SDK checks the arguments of such a method before it sends them. */
+/**
+ * The arguments and the result of an SDK method. If an operation has a signature, the SDK checks the arguments before it sends
+ * them.
+ */
 export interface Signature {
   /** The fields that are positional arguments. Any others follow in one object. */
   readonly arguments?: readonly string[];

@@ -1,3 +1,7 @@
+// What the CLI and the console derive from a transaction's status. An open transaction *holds back* `read_committed` consumers,
+// which cannot pass its first offset. It is *hanging* if no coordinator will end it, so that an operator must abort it in each
+// partition.
+
 import type { HangingTransaction, TransactionStatus } from './generated/api.js';
 
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from './generated/api.js';

@@ -1,3 +1,7 @@
+// Turns the definition of a Kafka API into its codecs. Each file in schema/ calls `api` with the fields of a request and a
+// response (field.ts), and gets an object that decodes and encodes both in every supported version. A *flexible* version is one
+// with compact lengths and tagged fields (KIP-482).
+
 import { assert } from '@millrace/common/assert';
 import { CodecError } from './codec-error.js';
 import { structCodec, type VersionContext, writeInSteps } from './compile.js';

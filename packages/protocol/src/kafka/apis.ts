@@ -1,3 +1,6 @@
+// Collects the Kafka APIs that the files in schema/ define, so that a request's API can be found by its key. A new schema file
+// must be added to the list below.
+
 import type { Api } from './api.js';
 import * as produce from './schema/00-produce.js';
 import * as fetch from './schema/01-fetch.js';

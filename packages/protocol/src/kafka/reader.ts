@@ -1,3 +1,7 @@
+// Reads the primitive types of the Kafka protocol from one frame, for the decoders that compile.ts builds. The input is
+// untrusted, and a small frame can decode to a large heap. So the reader also counts *elements* (array items, tagged fields, and
+// every 256 bytes of strings), and fails once a message has too many.
+
 import { CodecError } from './codec-error.js';
 import { decodeUtf8 } from './text.js';
 

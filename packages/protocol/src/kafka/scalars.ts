@@ -1,3 +1,6 @@
+// The codecs of the Kafka protocol's primitive types: numbers, UUIDs, strings, bytes and records. compile.ts combines them into
+// the codecs of arrays, structs and whole messages. In a *flexible* version of a message, lengths are compact varints (KIP-482).
+
 import type { Scalar } from './field.js';
 import { noUuid } from './field.js';
 import type { Reader } from './reader.js';

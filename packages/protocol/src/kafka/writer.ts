@@ -1,3 +1,9 @@
+// Writes the primitive types of the Kafka protocol, for the encoders that compile.ts builds.
+//
+// Record batches need not be copied into the message. For a Fetch response with 1 MiB of records, the caller passes a *span* of
+// that size. The writer counts it in all lengths, but only notes its position as a *gap*. The caller then sends the bytes before
+// the gap, the records, and the bytes after it.
+
 import { CodecError } from './codec-error.js';
 import { asciiSize, encodeUtf8 } from './text.js';
 

@@ -1,3 +1,9 @@
+// Removes the records of aborted transactions from fetched batches. A Kafka consumer does this itself, from the list of aborted
+// transactions in a Fetch response. The node does it here for clients of its other protocols, and a mirror for what it copies.
+//
+// An aborted batch keeps its 61-byte header, with a record count of 0. If it covered offsets 10 to 14, a reader still moves on to
+// 15, but gets no records.
+
 import { crc32c } from './crc32c.js';
 import { BatchHeader, layout, noTimestamp } from './header.js';
 

@@ -1,3 +1,7 @@
+// Encodes a Kafka record batch (magic 2) for a producer, as its records arrive. `BatchWriter` writes the records and most of the
+// header. `stampBatch` adds the producer ID, sequence and CRC separately, so that they can be set just before the batch is sent.
+// build.ts is the alternative for records that are all known in advance.
+
 import { assert } from '@millrace/common/assert';
 import type { Crc32c } from './crc32c.js';
 import { attributeBits, type CompressionName, compressions, layout, magic, noTimestamp } from './header.js';

@@ -1,3 +1,6 @@
+// Splits bytes into the Kafka record batches that they hold. Also builds the two kinds of batch that a mirror or a restore adds
+// when it *imports* a log, which means that it appends batches at their original offsets.
+
 import { crc32c } from './crc32c.js';
 import { BatchHeader, layout, magic, noProducerId, noTimestamp } from './header.js';
 import { encodeMarker } from './marker.js';
@@ -27,8 +30,6 @@ export function* batchesOf(bytes: Uint8Array): Generator<StoredBatch> {
   const end = yield* wholeBatchesOf(bytes);
   if (end < bytes.length) throw new Error(`the batch at byte ${end} of ${bytes.length} is incomplete`);
 }
-
-// Batches that an importer adds to those that it copies.
 
 /** A batch without records that takes up one offset. Importing it moves the log end to `offset + 1`. */
 export function emptyBatchAt(offset: number): Uint8Array {

@@ -1,3 +1,6 @@
+// Encodes a Kafka record batch (magic 2) from records that are all known in advance. A producer that adds one record at a time
+// uses batch-writer.ts instead.
+
 import { assert } from '@millrace/common/assert';
 import type { Offset } from '../offset.js';
 import { putNullable, recordSize } from './batch-writer.js';

@@ -1,3 +1,7 @@
+// Tests one record of a batch against a filter on keys and headers (../record-filter.ts). A filter lists its headers as *terms*,
+// strings that each combine a name and a value. The header `author=ann/phone` gives two terms: one for its whole value, and one
+// for `ann`, the part before the first slash.
+
 import { type ByteString, byteString, filterLimits, hasKey, headerTerm, type RecordFilter } from '../record-filter.js';
 import { headersAt } from './iterate.js';
 import type { RecordScan } from './scan.js';

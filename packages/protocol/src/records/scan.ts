@@ -1,3 +1,6 @@
+// Parses the records inside an uncompressed Kafka record batch. It only finds the positions of each record's key, value and
+// headers, so a caller that skips most records creates no objects for them. iterate.ts builds record objects on top of this.
+
 import { isOffset } from '../offset.js';
 import { type BatchHeader, noTimestamp } from './header.js';
 import { type Cursor, takeVarint, takeVarlong } from './varint.js';

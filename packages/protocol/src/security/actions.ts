@@ -1,3 +1,9 @@
+// Says which ACL permission each kind of request needs. Producing to `orders`, for example, needs `actions.produce('orders')`:
+// the operation `write` on that topic.
+//
+// A token can be limited to some keys of a topic. A *visitor* is an untrusted client with such a limited token, typically a web
+// page. A *state topic* is a compacted topic whose *rows* are the latest record of each key.
+
 import { auditTopic } from '../internal-topics.js';
 import { clusterResourceName, type Operation, type ResourceType } from './acl.js';
 

@@ -1,3 +1,6 @@
+// Normalizes clients' IP addresses, so that ACLs and quotas match an address however it is written. Also groups addresses into
+// networks and sites, so that a client with many IPv6 addresses cannot evade a limit by changing between them.
+
 const ipv4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 const ipv6 = /^\[?([\da-f:.]{2,45})(?:%[\w.-]+)?\]?$/i;
 const mappedIpv4 = /^::ffff:([\da-f]{1,4}):([\da-f]{1,4})$/;

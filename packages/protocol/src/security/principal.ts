@@ -1,3 +1,9 @@
+// The identity of a client, as the authorizer, the quotas and the audit log see it.
+//
+// A user can issue a *scoped token*, which logs in under that user's name but may do only what its *scope* lists. The token's
+// *subject* names its holder, such as one customer of the user's application. A *visitor* is an untrusted holder, typically a web
+// page, and also gets small limits (visitor.ts). The *gateway* is the node's HTTP and WebSocket server.
+
 import type { AclOperation, ResourcePattern } from './acl.js';
 import type { VisitorLimits } from './visitor.js';
 

@@ -1,4 +1,10 @@
-// The subject and the scope of a token. The SDK's options and the REST body have this form.
+// Validates the limits in a request for a token, as the SDK's options and the REST body give them. The *scope* lists what the
+// token may do, and the *subject* names its holder. A *rule set* is stored in the cluster, and derives a scope from a token's
+// claims.
+//
+// The lists of topics are shorthand for entries of the scope. `readTopics: [{ topic: 'orders', keyPrefixes: ['ann/'] }]` becomes
+// one entry that allows reading the keys of `orders` that start with `ann/`.
+//
 // An unknown field is an error everywhere, because a misspelled limit would otherwise widen the token.
 
 import { isObject } from '@millrace/common/json';

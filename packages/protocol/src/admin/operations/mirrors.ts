@@ -1,3 +1,7 @@
+// Declares the admin API of mirrors, with the schema builders of schema.ts (imported as `is`). A *mirror* copies topics from
+// another cluster, its *source*. A `link` keeps a read-only copy with the same offsets, and an `aggregate` produces the records
+// again. A *promotion* makes a link's topics writable, so that applications can move to this cluster (the *cut-over*).
+
 import { actions } from '../../security/actions.js';
 import { cutOverReasons, ignorableReasons, mirrorModes, mirrorStates, sourceMechanisms } from '../mirror.js';
 import * as is from './schema.js';

@@ -1,3 +1,6 @@
+// Declares the admin API for looking at a topic's records: searching them, listing the latest record of each key (its *row*), and
+// counting them over time. The schema builders come from schema.ts (imported as `is`).
+
 import { queryLengthMax } from '../../record-query.js';
 import { actions } from '../../security/actions.js';
 import * as is from './schema.js';

@@ -1,5 +1,9 @@
-// What an admin operation is declared with. The gateway validates requests against these schemas, and `npm run generate` turns
-// them into ../generated/api.ts. Clients import only that file, so they never load TypeBox.
+// The type of an admin operation, and the builders for the schemas of its request and response. An *admin operation* is one route
+// of the REST API, such as `POST /api/v1/topics`, together with its method in the SDK. The other files of this folder declare
+// them, and import this one as `is`: `is.object({ name: is.string() })`.
+//
+// The node's HTTP server (the *gateway*) validates requests against these schemas, and `npm run generate` turns them into
+// ../generated/api.ts. Clients import only that file, so they never load TypeBox.
 
 import type { TProperties, TSchema } from 'typebox';
 import * as Type from 'typebox';
@@ -24,7 +28,7 @@ export interface AdminOperation {
   readonly route: `${HttpMethod} /api/v1/${string}`;
   readonly summary: string;
   readonly access: AccessRule;
-  /** Those that the path does not name are in the query. */
+  /** The path and query parameters. A parameter that `route` does not name is in the query. */
   readonly parameters?: TProperties;
   /** Rejects unknown and repeated query parameters, which are otherwise ignored. */
   readonly isQueryStrict?: true;

@@ -1,3 +1,6 @@
+// Declares the admin API for listing, creating, describing, changing, trimming and deleting topics. The schema builders come from
+// schema.ts (imported as `is`), which also explains the fields of an operation.
+
 import { actions } from '../../security/actions.js';
 import { describedKinds } from '../../topic-kinds.js';
 import { partitionHealths } from '../cluster-status.js';

@@ -1,3 +1,9 @@
+// Resolves the names in a parsed .proto file (parser.ts), as protoc does. In the message `shop.Order`, the type name `Item` is
+// looked up as `shop.Order.Item`, then `shop.Item`, then `Item`, in the file and its imports.
+//
+// The schema registry links in `strict` mode, which also rejects invalid declarations. Clients link in `lenient` mode. Schemas
+// are untrusted, so all work is charged to a `SchemaBudget`, which throws when a schema is too complex.
+
 import { invalidSchema, type SchemaBudget, type Strictness } from '../source.js';
 import type { Declaration, Enum, Field, File, Message, Method } from './descriptor.js';
 import { fieldNumberMax, kindOf, typeNumberOf } from './descriptor.js';

@@ -1,3 +1,6 @@
+// Parses and prints the string, integer and float literals of a .proto file. A string literal stands for bytes, which need not be
+// UTF-8, and has C's escapes. An integer may be decimal, hexadecimal (0x1f) or octal (017).
+
 import { latin1Bytes, latin1Of } from '@millrace/common/bytes';
 
 const escapes: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' };

@@ -1,3 +1,9 @@
+// A recursive descent parser for the .proto files that users register as schemas. linker.ts then resolves the type names.
+//
+// The schema registry parses in `strict` mode. Clients parse in `lenient` mode, which also accepts groups and edition 2024,
+// because their schema may come from another registry. The text is untrusted, so its length and nesting are charged to a
+// `SchemaBudget`, which throws when a schema is too complex.
+
 import type { SchemaBudget, Strictness } from '../source.js';
 import {
   camelCase,
