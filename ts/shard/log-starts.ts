@@ -8,7 +8,7 @@ import type { RemoteCalls } from './tiering/remote-calls.js';
 
 /** Deletions are rare, so the followers' progress is polled. */
 const pollMs = 10;
-/** Twice the time after which a follower that does not respond leaves the ISR. */
+/** Twice the default time after which a follower that does not respond leaves the ISR. */
 const timeoutMs = 10_000;
 
 interface Deletion {

@@ -442,8 +442,8 @@ impl BindingNet {
         })
     }
 
-    /// Opens the fast path between these sockets and the stores of all threads. `rings` holds every batch ring, indexed by its
-    /// shard and then by the thread that writes to it.
+    /// Opens the fast path between these sockets and the stores of all threads. `rings` holds, for each shard, its batch ring
+    /// and then the ring of what it follows as a replica.
     #[napi]
     pub fn open_fast_path(
         &mut self,

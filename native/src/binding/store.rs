@@ -256,8 +256,8 @@ impl BindingStore {
         })
     }
 
-    /// Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
-    /// the deletion.
+    /// Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability,
+    /// the deletion, or the release of a replica that moves to another shard.
     #[napi]
     pub fn start_operation(
         &mut self,
@@ -437,7 +437,8 @@ impl BindingStore {
     /// - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
     /// - 0: no records yet
     /// - -1: the read is pending and completes with an event
-    /// - -100 (only with `allow_file_region`): one file region, as lease, file, position, size, base offset and next offset
+    /// - -100 (only with `allow_file_region`): one file region, as lease, file, position, size, base offset, next offset and
+    ///   leader epoch
     /// - otherwise: -1 minus an index into `STORE_CODES`, with three details in `words`
     #[napi]
     #[allow(clippy::too_many_arguments)] // Everything is passed in a single N-API call.

@@ -1,4 +1,4 @@
-//! The connection layer for Kafka and WebSocket clients. It sits between the system calls (`io/sockets`) and request
+//! The connection layer for Kafka and WebSocket clients. It sits between the system calls (`io/socket`) and request
 //! handling (TypeScript): it accepts connections, splits input into frames, and sends responses with back-pressure.
 //!
 //! ```text
