@@ -1,3 +1,5 @@
+// The worker's error classes, and the text of an error for logs, statuses and responses.
+
 import type { FieldError } from './api/config.js';
 
 export function messageOf(error: unknown): string {

@@ -1,3 +1,7 @@
+// Reads the strings of one connector's configuration against the settings that its plugins declare (api/config.ts).
+// `ConnectorConfigParser` calls `read` once for each section, such as the connector, a converter or a transform, and then
+// `rejectUndeclared` for the settings that are left over. The REST API builds its validation response from the same reader.
+
 import type { ConfigOf, Field, FieldError, Fields, RawConfig } from '../api/config.js';
 import { messageOf } from '../errors.js';
 import { hiddenText, type Secrets, shownValue } from './secrets.js';

@@ -1,3 +1,6 @@
+// Settings that select names by a wildcard or a regular expression. The patterns come from users, so they run on RE2, whose time
+// is linear in the input. A backtracking engine would let one pattern block every task of the worker.
+
 import { compileRegex } from '@millrace/common/linear-regex';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import { RE2JS } from 're2js';

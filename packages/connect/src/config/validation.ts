@@ -1,3 +1,5 @@
+// Validates a connector's configuration for the REST API, before it is stored or when a client asks only for a check.
+
 import { unlessAborted } from '@millrace/common/async';
 import type { RawConfig } from '../api/config.js';
 import { messageOf } from '../errors.js';

@@ -1,3 +1,6 @@
+// The HTTP sink connector. It sends records to a URL as JSON, one request at a time, and retries timeouts and server errors. A
+// "grant" below is the operator's permission to reach a host, given to the worker with `--allow-host`.
+
 import {
   Agent as HttpAgent,
   request as httpRequest,

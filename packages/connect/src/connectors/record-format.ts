@@ -1,3 +1,5 @@
+// The setting `content`, which the file, HTTP and S3 sinks share: whether they write only a record's value, or the whole record.
+
 import { bufferOf } from '@millrace/common/bytes';
 import { field } from '../api/config.js';
 import type { SinkRecord } from '../api/records.js';

@@ -1,3 +1,6 @@
+// Translates between Connect schemas and Avro schemas, for the `avro` converter (registry-converter.ts). What Avro cannot
+// express, such as `int16` or a schema's parameters, is kept in `connect.*` attributes, as Confluent's converter does.
+
 import { type AvroType, type AvroUnion, parseAvro } from '@millrace/protocol/schemas/avro';
 import { plainJson } from '@millrace/protocol/schemas/json';
 import type { Schema, SchemaType } from '../api/records.js';

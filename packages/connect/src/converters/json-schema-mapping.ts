@@ -1,3 +1,6 @@
+// Translates between Connect schemas and JSON Schema, for the `json-schema` converter (registry-converter.ts). What JSON Schema
+// cannot express, such as the width of an integer, is kept in `connect.*` keywords.
+
 import type { Schema, SchemaType } from '../api/records.js';
 import {
   type Annotations,

@@ -1,3 +1,7 @@
+// Translates between Connect schemas and .proto files, for the `protobuf` converter (registry-converter.ts). Each struct becomes
+// a message whose fields are numbered by position. "Annotations" are the parts of a Connect schema that Protobuf cannot express,
+// such as the name of a logical type.
+
 import type { Declaration } from '@millrace/protocol/schemas/protobuf/descriptor';
 import { textOf, unquote } from '@millrace/protocol/schemas/protobuf/literals';
 import { type MessageField, type MessageType, optionValues, parseMessages } from '@millrace/protocol/schemas/protobuf/messages';

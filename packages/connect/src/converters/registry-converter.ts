@@ -1,3 +1,8 @@
+// The converter behind `avro`, `protobuf` and `json-schema`, which registry.ts creates. For a source, it registers each record's
+// Connect schema with the schema registry, and encodes the value behind that schema's ID. For a sink, it fetches the schema that
+// a record's ID names, and returns the value with the equivalent Connect schema. A `SchemaMapping` translates the schemas of one
+// format.
+
 import type { ConsumerRecord } from '@millrace/client';
 import {
   type Schema as RegisteredSchema,

@@ -1,3 +1,6 @@
+// Helpers for the keys and values of records, which converters, transforms and sinks share. api/records.ts describes their forms.
+// A struct is a plain object with one property for each field.
+
 import { bufferOf } from '@millrace/common/bytes';
 import { type RawJson, rawJsonKey, type Schema, type SchemaField, type SourceRecord } from '../api/records.js';
 

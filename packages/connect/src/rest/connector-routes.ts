@@ -1,3 +1,6 @@
+// The routes of Kafka Connect's REST API under /connectors. They parse requests and give responses Kafka Connect's form, and
+// connectors.ts makes the changes. The last argument of a route that changes something names it in the audit log.
+
 import { type GroupMemberStatus, version } from '@millrace/client';
 import {
   type ApiResponse,

@@ -1,3 +1,11 @@
+// Creates, changes and deletes connectors for the REST routes. A change is only written to the configuration topic. Every worker
+// reads that topic, and starts or stops its own tasks accordingly.
+//
+// A connector's "owner" is the principal that last saved its settings on a secured cluster, and the connector runs with that
+// principal's permissions. "Grants" are the hosts, files and variables that the operator lets a connector use. A "generation" is
+// one set of a connector's tasks, which a new configuration or a stop replaces. Each task is placed on a partition of the
+// "control topic", and runs on the worker to which the workers' consumer group assigns that partition.
+
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { sleep } from '@millrace/common/async';
@@ -38,8 +46,9 @@ function mayUseSecretsOf(owner: Owner | undefined, caller: RouteRequest['caller'
 }
 
 /**
- * A client may send back a configuration that it has read. The hidden values in it then stand for the stored ones. On a secured
- * cluster that is only for the owner and for administrators, because any other caller could send the secrets elsewhere.
+ * Replaces the hidden values in a configuration with the stored secrets, so that a client can send back a configuration that it
+ * has read. On a secured cluster, only the owner and administrators may do that, because any other caller could send the secrets
+ * elsewhere.
  */
 export function withStoredSecrets(
   { owners }: WorkerContext,

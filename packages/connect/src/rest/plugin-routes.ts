@@ -1,3 +1,6 @@
+// The routes of Kafka Connect's REST API under /connector-plugins: they list the worker's plugins, describe a plugin's settings,
+// and validate a configuration without storing it.
+
 import { version } from '@millrace/client';
 import { type Field, field } from '../api/config.js';
 import { sinkSettings } from '../config/common-settings.js';

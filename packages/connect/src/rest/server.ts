@@ -1,3 +1,7 @@
+// The HTTP listener of a Connect worker. It serves /health and /metrics itself, and passes all other requests to router.ts.
+// Before that, it limits connections and requests per client address, rejects requests from web pages, and on a secured cluster
+// has a node verify the caller's credentials.
+
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';

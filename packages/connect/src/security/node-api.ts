@@ -1,3 +1,7 @@
+// A Connect worker has no users or ACLs of its own. On a secured cluster, it asks the nodes through this client: to verify the
+// logins of its callers, to check the permissions of a connector's owner, to record audit events, and for the key with which it
+// signs configurations. ts/gateway/http/connect.ts is the other side.
+
 import { request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';

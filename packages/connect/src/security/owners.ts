@@ -1,6 +1,9 @@
 // On a secured cluster, a connector belongs to the principal that last saved its settings. The worker signs the settings together
 // with that principal's voucher, with a key that only the workers' own principal can get. A record that another client has
 // written to the configuration topic therefore has no owner, and does not run.
+//
+// A voucher is a node's signed record of a caller that has logged in. With it, the worker can later ask the nodes what that
+// caller may do, without keeping the caller's password.
 
 import { createHmac } from 'node:crypto';
 import type { ConnectCaller } from '@millrace/protocol/admin/connect';

@@ -1,4 +1,8 @@
-// Limits a connector's topics and subjects to those of its owner. The nodes evaluate the ACLs.
+// Limits a connector to the topics and schema subjects that its owner may use. The owner is the principal that last saved its
+// settings. The worker reads and writes with its own login, so without this check any user could borrow the worker's permissions.
+//
+// The nodes evaluate the ACLs. The worker sends them its questions together with the owner's voucher, which is a node's signed
+// record of the owner's login. A task calls `require` before it first uses a topic, and `confirm` before it moves records.
 
 import { checkedNamesMax, type OwnerAction } from '@millrace/protocol/admin/connect';
 import { actions } from '@millrace/protocol/security/actions';

@@ -1,3 +1,6 @@
+// Connect workers keep their configurations, source offsets and statuses in three compacted topics. This file opens one of them,
+// and keeps the latest value of each key in memory, in a table of the SDK that follows the topic.
+
 import { setTimeout } from 'node:timers/promises';
 import { type Client, type Isolation, json, type Table } from '@millrace/client';
 import { unlessAborted } from '@millrace/common/async';

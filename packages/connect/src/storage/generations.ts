@@ -1,4 +1,11 @@
 // The rules for replacing and placing a connector's tasks.
+//
+// A "generation" is one set of a connector's tasks, with a random ID. A new configuration or a stop begins a new one. A source
+// task of an earlier generation may still run on a frozen worker, so its transactional id stays in `unfencedIds` until it has
+// been fenced.
+//
+// A task is placed by giving it a partition of the control topic. The workers consume that topic as one consumer group, and each
+// runs the tasks of the partitions that it is assigned.
 
 import { randomBytes } from 'node:crypto';
 import type { ConnectorSummary, TaskPlacement } from '../control/status.js';

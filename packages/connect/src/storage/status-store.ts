@@ -1,3 +1,6 @@
+// Writes the status topic, through which workers tell each other, the CLI and the console how connectors and tasks are doing.
+// control/status.ts defines its keys and values.
+
 import type { Client, Producer } from '@millrace/client';
 import type { Logger } from '../api/connector.js';
 import { namesUnder, type StatusRecords } from '../control/status.js';

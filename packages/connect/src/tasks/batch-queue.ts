@@ -1,3 +1,7 @@
+// The bounded queue between the two loops of a task. The "reader" reads from the source system or from the topics, and adds
+// batches. The "writer" takes them, and writes them to the topics or to the sink. So reading continues while a write is in
+// flight.
+
 const capacity = 1024 * 1024;
 /** The bytes that are counted for each batch in addition to its records, so that empty batches also fill the queue. */
 const batchOverhead = 256;

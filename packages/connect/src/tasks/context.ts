@@ -1,3 +1,7 @@
+// The state that a Connect worker passes to its parts. `WorkerContext` lasts as long as the worker, and `Attempt` for one run of
+// a task. A connector's "owner" is the principal that last saved its settings, whose ACLs limit its topics. Its "grants" are the
+// hosts, files and variables that the operator allows with the worker's `--allow-*` options.
+
 import type { Client } from '@millrace/client';
 import type { ConfigOf, Fields } from '../api/config.js';
 import type { TaskContext } from '../api/connector.js';

@@ -1,3 +1,9 @@
+// The state and the counters that the REST API shows for one task. The supervisor and the task's runner report events here.
+//
+// A task is STARTING until it first makes progress, which is moving records or sending a heartbeat, and RUNNING after that. It is
+// STALLED while its last progress is older than `stall.timeout.ms`. A source can stay STARTING despite progress, as during a
+// snapshot, until it is "capturing": from then on, it misses no change in its external system.
+
 import type { TaskState, TaskStatus } from '../control/status.js';
 
 const gaugeCountMax = 32;

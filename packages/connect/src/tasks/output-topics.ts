@@ -1,3 +1,6 @@
+// Prepares the topics that a task writes, for a source's records or for dead letters. A record that the broker rejects would fail
+// its whole transaction on every retry. So the task reads each topic's limits, and checks its records against them first.
+
 import { AuthorizationError } from '@millrace/client';
 import { keyProblem, type ProduceRules, produceRulesOf, timestampProblem } from '@millrace/protocol/produce-rules';
 import type { Attempt } from './context.js';

@@ -1,3 +1,10 @@
+// The reading half of a sink task: its consumer, and the offsets of its partitions. sink-runner.ts takes batches from the queue
+// and gives them to the sink.
+//
+// An offset is committed only once the records before it are durable in the external system. Say a buffering sink was given the
+// records below offset 100, and offset 100 is a transaction marker, so the task has read up to 101. If the sink reports 80 as
+// durable, the task commits 80. Once it reports 100, the task commits 101.
+
 import type { ConsumerEvent, ConsumerRecord, GroupConsumer } from '@millrace/client';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { PartitionOffset, TopicPartition } from '../api/records.js';

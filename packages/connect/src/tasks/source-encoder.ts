@@ -1,3 +1,7 @@
+// Turns a source connector's batches into records that source-runner.ts can produce. Each record passes the transforms, the
+// converters and the limits of its topic. One that fails is a "bad record": it is replaced by its dead letter in the same batch,
+// or fails the task, as `errors.tolerance` says.
+
 import { MillraceError } from '@millrace/client';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import type { SourceRecord } from '../api/records.js';

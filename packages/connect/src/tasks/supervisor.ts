@@ -1,3 +1,7 @@
+// Runs one task of a connector for as long as it belongs on this worker; worker/local-tasks.ts creates and stops supervisors.
+// Each run, or "attempt", parses the configuration again, starts a `SourceRunner` or a `SinkRunner`, and has an abort signal of
+// its own that ends all of its work.
+
 import { setMaxListeners } from 'node:events';
 import { backoffMs, sleep, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';

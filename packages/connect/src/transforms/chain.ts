@@ -1,3 +1,6 @@
+// Combines the transforms of a connector's configuration into one function. A source may yield raw JSON, which is parsed only
+// when it reaches a step that looks inside keys or values (`needsData`).
+
 import { isRawJson } from '../api/records.js';
 import type { Predicate, Transform, TransformRecord } from '../api/transform.js';
 import { plainValue } from '../data/json.js';

@@ -1,3 +1,6 @@
+// Formats and parses times for the transforms and for the paths of the S3 sink. Formats use a subset of Java's SimpleDateFormat,
+// as Kafka Connect's settings do.
+
 import { logical } from '../connectors/postgres/types/names.js';
 
 /** The unit of each logical type that counts the time since 1970, in microseconds. */

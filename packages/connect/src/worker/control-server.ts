@@ -1,4 +1,9 @@
-// Serves the CLI and the console through topics. It is active on the worker that owns partition 0 of the control topic.
+// Lets the CLI and the console manage connectors without reaching a worker's HTTP port. A client (control/admin.ts) writes a REST
+// request as a record to partition 0 of the control topic. The worker that owns that partition passes it to the router, and
+// writes the response to the status topic, under the request's ID.
+//
+// A record does not say which principal wrote it. So on a secured cluster each request carries a "ticket": a node's short-lived
+// proof that one principal sent exactly this request.
 
 import { hash } from 'node:crypto';
 import type { ConsumerRecord } from '@millrace/client';

@@ -1,3 +1,7 @@
+// Starts and stops the tasks of one worker. Every task is tied to one partition of the control topic, which the workers consume
+// as a consumer group. A worker runs the tasks of the partitions that it is assigned, so a rebalance of the group moves tasks.
+// The set of tasks is compared again after every rebalance and every change of a configuration.
+
 import { statusKeys, type TaskReport, type TaskStatus } from '../control/status.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import type { WorkerContext } from '../tasks/context.js';

@@ -1,4 +1,10 @@
-// A Connect worker. docs/internals/connect.md explains how workers share their tasks.
+// A Connect worker: the process that `millrace connect` runs. It serves Kafka Connect's REST API, and runs its share of the tasks
+// of all connectors.
+//
+// Workers have no leader, and keep all shared state in topics: configurations, source offsets and statuses in three compacted
+// topics, and the requests of the CLI and the console in the control topic. They consume the control topic as one consumer group.
+// Each task is tied to one of its partitions, and runs on the worker that is assigned that partition. docs/internals/connect.md
+// has the details.
 
 import { type Client, connect, type GroupConsumer, type TopicPartition } from '@millrace/client';
 import type { Logger } from '../api/connector.js';

@@ -1,3 +1,10 @@
+// A cursor is the file source's read position in one version of a log file. directory.ts keeps one for each version.
+//
+// Neither a name nor an inode identifies a version: rotation renames app.log to app.log.1, or copies it there and truncates the
+// original (copytruncate). So a cursor stores two hashes: the "head" covers the first line, up to 256 bytes, and the "tail"
+// covers the 1,024 bytes before the position. A cursor at byte 5,000 matches a file that has the same first line and the same
+// bytes from 3,976 to 5,000, whatever that file is called.
+
 import { randomBytes } from 'node:crypto';
 import { type Line, newlineByte, splitLines } from './lines.js';
 import { hashOf, type OpenFile, tailSize } from './open-file.js';

@@ -1,3 +1,10 @@
+// Follows the log files of one directory for the file source (source.ts), so that rotation neither loses nor repeats lines.
+//
+// A "log" is a name such as app.log together with its rotated versions, such as app.log.1. A "cursor" (cursor.ts) is the read
+// position in one version, which it recognizes by its bytes. Each poll lists the directory, moves every cursor to the file that
+// now has its contents (matching.ts), and reads the new lines. A newer version of a log is read only once the older ones have
+// been read to their end, so that the lines stay in order.
+
 import { join } from 'node:path';
 import type { SourceContext, SourceOffset } from '../../api/source.js';
 import type { NamePattern } from '../../config/patterns.js';

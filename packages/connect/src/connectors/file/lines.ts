@@ -1,3 +1,6 @@
+// Splits the bytes that the file source has read into lines. A line above `max.line.bytes` is cut into several pieces, between
+// UTF-8 characters.
+
 export interface Line {
   readonly bytes: Buffer;
   /** True for each piece of an overlong line except the last. */

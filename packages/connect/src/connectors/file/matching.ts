@@ -1,8 +1,10 @@
-// Decides which file each cursor continues in, and which files are new. It changes nothing.
+// Decides which file each cursor continues in, and which files are new. A cursor (cursor.ts) is a read position in one version of
+// a log, which it recognizes by its bytes. directory.ts calls this at each scan, and applies the result.
 //
-// The order of the steps matters for copytruncate. A copy is compared with its original first, and the cursor with the original
-// afterwards. If the truncation came before the first comparison, the second sees it too, and the cursor moves to the copy. In
-// the other order, a truncation between the two would leave the cursor on the original and make the copy look like a new file.
+// logrotate's copytruncate copies app.log to app.log.1 and then truncates app.log, possibly in the middle of a scan. So the order
+// of the steps matters. A copy is compared with its original first, and the cursor with the original afterwards. If the
+// truncation came before the first comparison, the second sees it too, and the cursor moves to the copy. In the other order, a
+// truncation between the two would leave the cursor on the original and make the copy look like a new file.
 
 import { Cursor } from './cursor.js';
 import { isRotated, type ListedFile } from './listing.js';

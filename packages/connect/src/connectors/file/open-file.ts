@@ -1,3 +1,5 @@
+// The file source's open files, and the hashes by which it recognizes their contents after a rotation (see cursor.ts).
+
 import { createHash } from 'node:crypto';
 import { constants, type FileHandle, open } from 'node:fs/promises';
 

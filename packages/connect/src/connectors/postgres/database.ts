@@ -1,3 +1,7 @@
+// The connection that the PostgreSQL source and sink use, on top of the `pg` driver. It finds the primary among the configured
+// servers, connects only to hosts that the operator has granted with `--allow-host`, and fixes the text formats in which the
+// server sends values.
+
 import { readFile } from 'node:fs/promises';
 import { type LookupFunction, Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';

@@ -1,3 +1,5 @@
+// The settings of the S3 sink, and the S3 client that they describe.
+
 import { S3Client, type S3Options } from '@millrace/common/s3/client';
 import { credentialsIn } from '@millrace/common/s3/credentials';
 import { S3Error } from '@millrace/common/s3/errors';

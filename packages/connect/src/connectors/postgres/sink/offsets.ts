@@ -1,3 +1,7 @@
+// Makes the PostgreSQL sink exactly-once. The sink stores each partition's next offset in a table of the target database, in the
+// transaction that writes the records. So after a crash, the stored offset says exactly which records have been applied. task.ts
+// calls `claim` when it is assigned partitions, and `advance` for each batch.
+
 import { randomUUID } from 'node:crypto';
 import type { PartitionOffset, TopicPartition } from '../../../api/records.js';
 import type { SinkBatch, SinkPartition } from '../../../api/sink.js';

@@ -1,4 +1,11 @@
-// Decides what each event does to its table.
+// Turns each event of the PostgreSQL sink into operations on its table. An event (event.ts) is a record that has been classified
+// as a write, a delete, a truncate or a tombstone. task.ts then combines the operations (grouping.ts) and runs them
+// (statements.ts).
+//
+// A record is "captured" if it comes from change data capture, either in Debezium's envelope with `before` and `after`, or
+// unwrapped by a transform. Any other record is "plain". A "placeholder" stands for a large (TOAST) value that an update left
+// unchanged, and that PostgreSQL therefore did not log. "Encodings" are the scales and time units of the columns, which the
+// source puts in a header if the record has no schema.
 
 import type { Schema } from '../../../api/records.js';
 import { fieldOf, isStruct, type Struct } from '../../../data/values.js';

@@ -1,3 +1,9 @@
+// Finds the table, or "target", to which the PostgreSQL sink writes each topic, and caches its definition. With `auto.create` and
+// `auto.evolve`, it also creates missing tables and columns. task.ts calls `prepare` for each record.
+//
+// A "captured" record comes from change data capture, so its target is a copy of a source table. A column is added to a copy only
+// if the copy's existing rows stay equal to the source's.
+
 import type { ConnectorContext } from '../../../api/connector.js';
 import type { SinkRecord } from '../../../api/records.js';
 import { BoundedCache, fieldOf, isStruct } from '../../../data/values.js';

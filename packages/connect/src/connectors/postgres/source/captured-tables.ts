@@ -1,6 +1,13 @@
-// Decides whether a topic has everything that is in its table. The WAL has no DDL, so the offsets remember which table each name
-// referred to, and that is compared with the catalog and with the stream. A table that was created, recreated or renamed gets a
-// snapshot.
+// Decides which tables of the PostgreSQL source need a snapshot after a migration. A "captured" table is one whose changes go to
+// a topic, which is named after the table. task.ts calls `update` with what the catalog says, and change-reader.ts calls
+// `observe` with what the replication stream says.
+//
+// The WAL has no DDL, so the offsets remember the OID that each name referred to. Say `orders` had OID 16400, and a migration
+// drops it and renames `orders_new`, with OID 16500, to `orders`. No event tells the topic that all its rows were replaced. The
+// OID differs from the stored one, so the table gets a new snapshot, which begins with a truncate event.
+//
+// This file also tracks "null columns": those that ADD COLUMN left null in all existing rows. The WAL lacks the values that
+// existing rows get from a default, so these are the only columns that a sink can add to its copy by itself.
 
 import type { ConnectorContext } from '../../../api/connector.js';
 import { displayName, type TableName } from '../catalog.js';

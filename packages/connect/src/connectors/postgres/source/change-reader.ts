@@ -1,3 +1,7 @@
+// The step of the PostgreSQL source between decoding replication messages (pgoutput.ts) and writing records (events.ts). It pairs
+// each changed row with its table's format and its transaction. After a reconnection, PostgreSQL sends a partly delivered
+// transaction again from its start, and the `PositionTracker` says which of its changes to skip.
+
 import type { ConnectorContext } from '../../../api/connector.js';
 import { Catalog, displayName } from '../catalog.js';
 import type { Database } from '../database.js';

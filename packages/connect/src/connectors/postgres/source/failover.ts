@@ -1,3 +1,9 @@
+// Watches whether the PostgreSQL source could continue after a standby is promoted. task.ts runs it if `slot.failover` is set.
+//
+// Two things must hold for each standby. It needs a synchronized copy of the connector's replication slot. And the primary must
+// send a change to the connector only after the standby has it, or the topics could hold changes that the promoted standby lacks.
+// A problem becomes a warning in the task's status and log.
+
 import { setTimeout } from 'node:timers/promises';
 import { formatAddress } from '@millrace/common/quantities';
 import type { TaskContext } from '../../../api/connector.js';

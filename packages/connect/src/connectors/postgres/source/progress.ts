@@ -1,5 +1,8 @@
-// The connector's offsets: one for the position in the WAL, one for each name of a captured table, and one for each table whose
-// snapshot is not complete.
+// What the PostgreSQL source must remember across restarts. It is stored as Connect source offsets, which are committed in one
+// transaction with the records. There is one offset for the position in the WAL, one for each name of a captured table (a table
+// whose changes go to a topic), and one for each table whose snapshot is not complete.
+//
+// The task changes a `Progress` as it reads, and `batchOf` attaches the changed offsets to the next batch of records.
 
 import type { JsonObject } from '../../../api/records.js';
 import type { SourceBatch, SourceContext, SourceOffset } from '../../../api/source.js';

@@ -1,4 +1,8 @@
-// The publication, which decides the tables whose changes PostgreSQL sends.
+// Manages the PostgreSQL source's publication, which decides the tables whose changes PostgreSQL sends.
+//
+// A "plan" compares the tables that the settings select with those that are published, and changes nothing. validation.ts reports
+// its problems, and task.ts carries it out with `publish`. Publishing a table can break the application: PostgreSQL rejects
+// UPDATE and DELETE on a published table without a replica identity. So such tables are not added.
 
 import type { ConnectorContext } from '../../../api/connector.js';
 import { displayName, sqlName, type TableName } from '../catalog.js';

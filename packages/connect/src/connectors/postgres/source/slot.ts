@@ -1,3 +1,7 @@
+// Manages the PostgreSQL source's logical replication slot: creates and drops it, and checks that it can still deliver every
+// change after the connector's stored position. It also has the waits for open transactions, which task.ts and change-reader.ts
+// need before they rely on a new publication or on the catalog.
+
 import { setTimeout } from 'node:timers/promises';
 import type { ConnectorContext } from '../../../api/connector.js';
 import type { SourceContext } from '../../../api/source.js';

@@ -1,3 +1,8 @@
+// Copies the existing rows of tables into read events for the PostgreSQL source, one table after another.
+//
+// Rows are read in key order, and the offsets record the last delivered key. So a task that restarts after key 5,000 continues
+// with the rows above 5,000. A table without a key, or whose key has changed, starts over after a truncate event.
+
 import type { SourceContext } from '../../../api/source.js';
 import { displayName } from '../catalog.js';
 import type { SourceConfig } from './config.js';

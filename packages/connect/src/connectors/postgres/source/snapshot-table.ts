@@ -1,3 +1,6 @@
+// The SQL with which the PostgreSQL source reads one table's existing rows. snapshot-copier.ts uses `scan`. When an interrupted
+// snapshot resumes, task.ts uses `areAtOrBefore` and `find` to update the rows that were already delivered.
+
 import type { ConnectorContext } from '../../../api/connector.js';
 import { type Column, sqlName, type Table } from '../catalog.js';
 import { type Database, quoteName } from '../database.js';

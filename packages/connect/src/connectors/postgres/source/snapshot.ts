@@ -1,3 +1,7 @@
+// Opens the read-only transaction in which the PostgreSQL source copies the existing rows of tables. The transaction's view must
+// correspond to an exact position in the WAL (an LSN), so that the stream of changes continues from it without a gap or an
+// overlap. A table is "pending" while its copy is not complete.
+
 import { randomBytes } from 'node:crypto';
 import type { ConnectorContext } from '../../../api/connector.js';
 import { Catalog, sqlName } from '../catalog.js';

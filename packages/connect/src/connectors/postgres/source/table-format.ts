@@ -1,3 +1,7 @@
+// The format of one table's change events in the PostgreSQL source: its topic, the schemas of its keys and values, and the JSON
+// of its rows. A `TableFormat` is built when the replication stream or a snapshot describes a table, and events.ts uses it for
+// every row. A "placeholder" stands for a large (TOAST) value that an update left unchanged, which PostgreSQL does not log.
+
 import type { ConnectorContext } from '../../../api/connector.js';
 import type { Schema, SchemaField, SchemaType } from '../../../api/records.js';
 import { type Column, displayName, type TableName } from '../catalog.js';

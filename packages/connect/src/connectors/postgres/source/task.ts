@@ -1,7 +1,11 @@
-// The change data capture task. Its invariants:
+// The task of the PostgreSQL source, which captures changes. At its first start it creates the publication and the replication
+// slot. It then repeats three steps: copy the existing rows of the tables whose snapshot is pending, stream changes from the WAL,
+// and update the captured tables when a migration has changed them. `progress` holds what it stores as its offsets.
+//
+// Its invariants:
 //
 // 1. After every batch, replaying the topics gives the database as of `progress.position`, without the rows that a pending
-//    snapshot has yet to deliver. catch-up.ts describes the one transient exception.
+//    snapshot has yet to deliver. The one transient exception is a large value that `completeMovedRow` fills in.
 // 2. Only a position that the worker has committed is confirmed to PostgreSQL, even when no captured table changes.
 // 3. The slot is therefore never ahead of the stored position. If it is, or if it is gone, the task fails.
 // 4. The server's WAL contains everything up to the position. If a failover has lost some of it, the task fails.
@@ -43,6 +47,9 @@ import { findProblems } from './validation.js';
 // A snapshot does not survive a restart, so the remaining rows are read from a newer one. Before that, the rows that were
 // already delivered catch up with the newer snapshot through the WAL. Changes to other rows are left out, because the newer
 // snapshot contains their effect.
+//
+// Say the keys up to 500 were delivered as of LSN 1000, and the newer snapshot is at LSN 1200. An update of key 7 at LSN 1100 is
+// delivered as an event. An update of key 900 at LSN 1150 is left out, and the scan later reads that row with its new values.
 
 /** Reduces changes from before `snapshot` to their effect on the tables and key ranges that have been delivered. */
 async function keepDelivered(changes: readonly Change[], snapshot: Snapshot, { pending }: Progress): Promise<Change[]> {

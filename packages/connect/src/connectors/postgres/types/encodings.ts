@@ -33,7 +33,7 @@ const encodings = new Map<string, Encoding>([
   ['float', { type: 'float' }],
 ]);
 
-/** Returns the value of the `__millrace.encodings` header for a schema, or undefined if no column has a scale or time unit. */
+/** Returns one column's entry in the header, such as `decimal:2`, or undefined if its JSON value needs no explanation. */
 function formatEncoding(schema: Schema): string | undefined {
   if (schema.items !== undefined) return formatEncoding(schema.items)?.concat('[]');
   const [label, encoding] = [...encodings].find(([, { type, name }]) => type === schema.type && name === schema.name) ?? [];
