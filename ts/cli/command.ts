@@ -1,3 +1,7 @@
+// What a CLI command is. Each file in commands/ calls `defineCommand` with its options and a `run` function, and run.ts finds the
+// command and runs it. A command prints only through a `Terminal`, so that tests can run it in their own process. It returns an
+// `ExitReason`, which main.ts turns into the exit code.
+
 import type { ExitReason } from '../model/exit-codes.js';
 import { type OptionTable, type ParsedArguments, parseArguments } from './options.js';
 import { UsageError } from './usage-error.js';

@@ -1,3 +1,7 @@
+// Finds, reads and writes hardware profiles. A hardware profile is a JSON file of node settings that suit one kind of machine. It
+// is either bundled, in hardware-profiles/ at the root, or "tuned": measured by `millrace tune` and stored with a data directory,
+// where `millrace start` finds it.
+
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,3 +1,5 @@
+// Builds the text of `--help` from the commands' definitions: the list of commands, and each command's arguments and options.
+
 import type { Command, HelpSection, Positional } from './command.js';
 import type { OptionSpec, OptionTable } from './options.js';
 import { registry } from './registry.js';

@@ -1,4 +1,8 @@
 #!/usr/bin/env node
+// The entry point of the `millrace` program. It gives run.ts a `Terminal` on the process's stdout, stderr and SIGINT, and sets
+// the exit code. The first Ctrl-C calls the command's `drain` handler, if it has one, so that it can finish its work. A second
+// one exits at once.
+
 import { once } from 'node:events';
 import { BrokenInvariant } from '@millrace/common/assert';
 import { exitCodes } from '../model/exit-codes.js';

@@ -1,3 +1,6 @@
+// The CLI's argument parser. A command declares its options in an `OptionTable`. That one table gives the parsing, the types of
+// the parsed values, the help (help.ts) and the shell completion (completion.ts).
+
 import { suggestion } from '@millrace/common/nearest';
 import { parseCount, parseSize } from '@millrace/common/quantities';
 import { UsageError } from './usage-error.js';

@@ -1,3 +1,6 @@
+// Reads a node's settings from the config file and the environment, for `millrace start` and for the commands that work on a
+// node's files without connecting to it. The config file is JSON that may have `//` comments and trailing commas.
+
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { BrokerConfig } from '../model/config/broker-config.js';

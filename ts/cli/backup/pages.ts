@@ -1,3 +1,5 @@
+// The text that `millrace backup schedule` prints, and the summary of a pruning.
+
 import { durationText } from '@millrace/common/quantities';
 import type { BackupRun, BackupStatus, PruneResult } from '@millrace/protocol/admin/backup';
 import { columns, counted, printable, sizeText } from '../client/columns.js';

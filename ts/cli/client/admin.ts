@@ -1,3 +1,5 @@
+// The CLI's clients for the nodes' admin API, which is REST, and the translation of its errors into messages for a terminal.
+
 import { AuthenticationError, AuthorizationError, ConnectionError, MillraceError, ServerError } from '@millrace/client';
 import { type Admin, adminClient, type FailedResponse } from '@millrace/client/admin';
 import { tryParseJson } from '@millrace/common/json';
@@ -9,7 +11,10 @@ export function adminAt(address: GatewayAddress): Admin {
   return withPlainErrors(connectAdmin([address], false));
 }
 
-/** For a command that follows long work: a call tries each address in turn, through restarts and elections of up to 30 s. */
+/**
+ * The admin API for a command that follows long work. A call tries each address in turn, and outlasts restarts and elections of
+ * up to 30 s.
+ */
 export function adminAtAny(addresses: readonly GatewayAddress[]): Admin {
   return withPlainErrors(connectAdmin(addresses, true));
 }

@@ -1,3 +1,7 @@
+// The options with which a command chooses its cluster, and their conversion to addresses and TLS files. The CLI connects to a
+// node's gateway, which is its HTTP and WebSocket listener, and not to its Kafka port. A profile (profiles.ts) is a saved set of
+// these options. The output options `--json` and `--tsv` are here too.
+
 import { createSecureContext } from 'node:tls';
 import { type Address, parseAddress } from '@millrace/common/quantities';
 import { kafkaProtocols, parsePrefixedAddress } from '../../model/config/listeners.js';
@@ -65,7 +69,10 @@ export const tableOptions = {
   tsv: { kind: 'flag', help: 'print tab-separated rows without a header' },
 } as const satisfies OptionTable;
 
-/** Ends a command by printing `value` if --json was given, and otherwise `text`. Pass a page as a function. */
+/**
+ * Ends a command by printing `value` if --json was given, and otherwise `text`. If `text` is a function, it is called only when
+ * it is printed.
+ */
 export function printResult(
   terminal: Terminal,
   { json }: { readonly json: boolean },

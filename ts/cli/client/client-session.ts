@@ -1,3 +1,8 @@
+// Connects a command to its cluster. Each `with…` function runs the command's body, prints an SDK error with a suggested next
+// step, and returns the reason for the exit code. They build on each other: `withAddresses` resolves the addresses and the
+// credentials, `withGateway` also finds a node whose gateway (its HTTP and WebSocket listener) responds, and `withClient` also
+// opens an SDK client.
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { AuthorizationError, type Client, ConnectionError, connect, MillraceError } from '@millrace/client';
 import { isNotFound } from '@millrace/client/internal/registry/errors';

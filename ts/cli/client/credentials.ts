@@ -1,3 +1,5 @@
+// Decides which user and password, or which token, a command logs in with.
+
 import type { Terminal } from '../command.js';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
@@ -16,7 +18,7 @@ export const credentialOptions = {
 
 type CredentialOptions = { readonly [Name in keyof typeof credentialOptions]: string | undefined };
 
-/** As the SDK's `auth` option takes them. */
+/** Credentials in the form that the SDK's `auth` option takes. */
 export type Credentials = { readonly username: string; readonly password: string } | { readonly token: string };
 
 /**

@@ -1,3 +1,7 @@
+// Chooses the node that a command talks to, by probing the gateways (HTTP and WebSocket listeners) at the bootstrap addresses.
+// The probes overlap: if the first address has not responded after 500 ms, the second is probed as well, and the first to respond
+// as a gateway wins. So a frozen node costs 500 ms instead of a whole timeout.
+
 import type { GatewayAddress } from './bootstrap.js';
 import { type ProbeResult, probe } from './probe.js';
 

@@ -1,3 +1,6 @@
+// The error message for a bootstrap address at which probe.ts found no gateway, which is a node's HTTP and WebSocket listener. It
+// recognizes the usual mistakes, such as giving the Kafka port or leaving out https://, and looks for the right address.
+
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { apacheKafkaHint, findGatewayViaKafka } from '@millrace/client/internal/node/kafka-port';

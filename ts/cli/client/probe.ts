@@ -1,3 +1,7 @@
+// Finds out what is listening at a bootstrap address. A command needs a node's gateway, which is its HTTP and WebSocket listener.
+// The probe first sends an HTTP request. If that gets no HTTP response, it tries the Kafka protocol and then TLS, so that
+// no-gateway.ts can say what is wrong with the address.
+
 import { type IncomingHttpHeaders, request as requestPlain } from 'node:http';
 import { request as requestTls } from 'node:https';
 import { connect } from 'node:tls';

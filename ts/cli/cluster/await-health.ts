@@ -1,3 +1,6 @@
+// `millrace cluster status --wait`: polls until the cluster has a controller, every node is active and every replica is in sync.
+// `cluster ok-to-stop` shares the option `--timeout`.
+
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MillraceError } from '@millrace/client';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';

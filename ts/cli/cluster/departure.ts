@@ -1,4 +1,5 @@
-// What `cluster drain` and `cluster remove` share: the NODE argument, and following the node's progress.
+// Follows a node's "departure" for `millrace cluster drain` and `cluster remove`: the controller moves the node's replicas to
+// other nodes, and the command polls and shows how many are left. `drive drain` shows its progress in the same way.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseAddress } from '@millrace/common/quantities';
@@ -31,7 +32,10 @@ export function nodeIdOf(text = ''): number {
   return Number(text);
 }
 
-/** Asks one node after another, because the node that is leaving may be the only bootstrap address. */
+/**
+ * Reads the cluster's status, and moves on to another node after a failure. It learns the other nodes' addresses from each
+ * response, because the node that is leaving may be the only bootstrap address.
+ */
 export class ClusterPoller {
   #addresses: readonly GatewayAddress[];
 

@@ -1,3 +1,7 @@
+// The text of `millrace cluster scrub`. A scrub is a node's check of all its stored records for damage. "Dropped records" are
+// those that a node had to remove from a log although they may have been acknowledged. It keeps them in separate files. `millrace
+// cluster status` shows the tables of damage and of dropped records too.
+
 import { durationText } from '@millrace/common/quantities';
 import { type NodeScrubStatus, offsetsText, type ScrubStatus } from '@millrace/protocol/admin/scrub';
 import { columns, counted, sizeText } from '../client/columns.js';
@@ -19,7 +23,7 @@ function progressText({ progress }: ScrubStatus): string {
   return `${pace}: ${checkedReplicas} of ${counted(totalReplicas, 'replica')}, ${sizeText(checkedBytes)}`;
 }
 
-/** Empty if no replica is damaged. */
+/** Returns the table of damaged replicas, or an empty string if there are none. */
 export function damageTable(nodes: readonly NodeScrubStatus[]): string {
   const rows = nodes.flatMap(({ nodeId, status }) =>
     (status?.damaged ?? []).map(({ topic, partition, offset = 'all', state }) => [topic, partition, nodeId, offset, state]),
@@ -28,7 +32,7 @@ export function damageTable(nodes: readonly NodeScrubStatus[]): string {
   return partialTable(['damaged topic', 'partition', 'node', 'offset', 'state'], rows, total);
 }
 
-/** Empty if no node has a file of dropped records. */
+/** Returns the table of the files of dropped records, or an empty string if there are none. */
 export function droppedTable(nodes: readonly NodeScrubStatus[]): string {
   const rows = nodes.flatMap(({ nodeId, status }) =>
     (status?.dropped ?? []).map((file) => [file.topic, file.partition, nodeId, offsetsText(file), file.path]),

@@ -1,3 +1,6 @@
+// `millrace cluster rebalance --shards`, and the table of replicas that it shares with `millrace shard list`. A node divides its
+// replicas among shards, each of which has its own data thread.
+
 import type { ReplicaShard } from '@millrace/protocol/admin/generated/api';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { shardMovesMax } from '../../model/shard-moves.js';

@@ -1,3 +1,6 @@
+// The text that `millrace cluster status` prints: the health verdict, a summary, and tables of the nodes and of what is wrong.
+// commands/cluster.ts gathers the report.
+
 import type { NodeReport } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
 import {
@@ -51,7 +54,7 @@ export function stateOf({ unreachable }: StatusReport, { nodeId, state, departur
   return known === 'active' ? step : `${known},${step}`;
 }
 
-/** A state as people read it. The output for programs keeps Kafka's term. */
+/** Replaces Kafka's term "fenced" with "down". The --json and --tsv output keeps "fenced". */
 export const plainState = (state: string) => state.replace('fenced', 'down');
 
 /** The node's role in the metadata quorum and its metadata lag. Only the controller knows them. */

@@ -104,7 +104,10 @@ export const backupVerify = defineCommand({
   },
 });
 
-/** As milliseconds, smaller numbers are before 1974. They are almost certainly seconds, and would restore empty topics. */
+/**
+ * The lowest accepted `--until`, which is in 1973. A smaller number is almost certainly in seconds, and would restore empty
+ * topics.
+ */
 const untilMsMin = 1e11;
 
 export const backupRestore = defineCommand({

@@ -48,7 +48,7 @@ export const clusterHistory = defineCommand({
   },
 });
 
-/** Swedish dates have the form 2026-01-31 03:00:00. */
+/** Formats a local time as 2026-01-31 03:00:00. The Swedish locale happens to have that form. */
 const timeText = (timeMs: number) => new Date(timeMs).toLocaleString('sv-SE');
 
 function historyPage(history: ClusterHistory): string {

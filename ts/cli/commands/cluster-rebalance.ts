@@ -71,7 +71,10 @@ async function nextStep(admin: Admin, { movesCount }: RebalancePreview): Promise
   return movesCount === 0 ? '' : 'to run this plan, add --execute\n';
 }
 
-/** The outcome is judged by a new plan, which also covers moves that were skipped and a rebalance that was stopped. */
+/**
+ * Waits for the rebalance to end. It has succeeded if a new plan has no moves, which also detects skipped moves and a rebalance
+ * that was stopped.
+ */
 async function awaitBalance(admin: Admin, plan: RebalancePreview, isJson: boolean, terminal: Terminal): Promise<ExitReason> {
   const startMs = performance.now();
   if (plan.movesCount > 0) terminal.error('millrace: rebalancing; this continues after Ctrl-C, and --stop ends it\n');

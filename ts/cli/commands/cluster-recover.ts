@@ -1,3 +1,7 @@
+// `millrace cluster recover`, the last resort when the metadata quorum cannot come back because most voters have lost their
+// disks. It runs offline, on the data directories of one surviving node. It reports what each partition may lose, and leaves a
+// request there. The recovery itself happens when the nodes next start.
+
 import { resolve } from 'node:path';
 import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
 import { type ClusterRecoveryReport, type RecoveredPartition, recoverDirectory } from '../../broker/cluster-recovery.js';

@@ -1,3 +1,7 @@
+// `millrace consume`: its options, their checks, and the setup of a read. The parts are in ../consume: a `Source` delivers
+// batches from a plain consumer or a consumer group, a `Printer` formats them, and a `ConsumeTracker` decides when the command
+// ends. With `--search`, the node searches the records instead (search.ts).
+
 import type { Client, ConsumerEvent, ConsumerStart, StartPosition } from '@millrace/client';
 import { isLast } from '@millrace/client/internal/core/consumer/positions';
 import { Inspector } from '@millrace/client/internal/registry/inspector';

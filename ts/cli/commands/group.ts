@@ -48,7 +48,7 @@ export const groupList = defineCommand({
   },
 });
 
-/** The group may have been deleted since it was listed. */
+/** Adds a group's member count and lag. They are missing if it cannot be described, as when it was deleted after the listing. */
 async function withDetails(client: Client, group: GroupSummary) {
   const status = await client.admin.describeGroup(group.groupId).catch(() => undefined);
   return { ...group, memberCount: status?.members.length, lag: totalLagOf(status?.partitions ?? []) };

@@ -1,3 +1,6 @@
+// `millrace log dump` prints the record batches in a stopped node's files, as a table or as JSON. It reads a data directory, one
+// segment file, or a file of "dropped records", in which a node has kept what it removed from a replica's log.
+
 import { statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setImmediate as nextTick } from 'node:timers/promises';

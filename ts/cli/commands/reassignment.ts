@@ -58,7 +58,10 @@ function targetOf(topic: string | undefined, partition: number | undefined, repl
   return { topic, partition, replicas: replicas.split(',').map(Number) };
 }
 
-/** The node validates the values. A plan with `log_dirs` is accepted, because Kafka's rollback plans always have them. */
+/**
+ * Reads a plan in the format of kafka-reassign-partitions, and leaves the checks of its values to the node. `log_dirs` is ignored
+ * instead of rejected, because Kafka's rollback plans always have it.
+ */
 function readPlan(path: string, terminal: Terminal): readonly Target[] {
   try {
     const { partitions } = JSON.parse(readFileSync(path, 'utf8'));

@@ -45,7 +45,10 @@ export const command = defineCommand({
   },
 });
 
-/** The names of the topics of `shop-eu` also match `shop`. */
+/**
+ * Throws if a topic may belong to another application. For example, `shop-eu-counts-changelog` matches both the application
+ * `shop` and the application `shop-eu`.
+ */
 function checkUnambiguous(id: string, topics: readonly string[], groups: readonly string[]): void {
   for (const other of groups.filter((group) => group !== id)) {
     const shared = topics.find((topic) => isStreamsTopicOf(other, topic) && other.length > id.length);

@@ -176,7 +176,7 @@ function tieringCells(tiering: PartitionUsage['tiering'], formatSize: (size: num
   return [tiering.localStartOffset, formatSize(tiering.remoteSize), formatSize(tiering.uploadLagSize)];
 }
 
-/** A healthy topic without followers has nothing to show in them. */
+/** Whether to show the columns "follower lag" and "health". A healthy topic without followers has nothing to show in them. */
 function hasReplicationColumns({ replicationFactor, health }: TopicDetails): boolean {
   return replicationFactor > 1 || health !== 'healthy';
 }

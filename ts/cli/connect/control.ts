@@ -1,3 +1,6 @@
+// What the `millrace connector` commands share. They do not call a Connect worker's REST API. `ConnectorAdmin` exchanges requests
+// and statuses with the workers through topics, so a command needs only the cluster's address and login.
+
 import { UnknownTopicError } from '@millrace/client';
 import { ConnectorAdmin, ConnectorRequestError, type GroupOverview } from '@millrace/connect/admin';
 import { defaultGroup } from '@millrace/connect/internal/control/status';

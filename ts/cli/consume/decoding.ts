@@ -1,3 +1,7 @@
+// Decodes the keys and values that were written with a schema registry, for `millrace consume` and `millrace get`. A "frame" is
+// such a key or value, split into its schema ID and its payload. The ID is in a prefix of the bytes or in a header. The SDK's
+// `Inspector` fetches the schema and turns the payload into JSON.
+
 import { nullLength, type RecordScan, readHeaders } from '@millrace/client';
 import { type Frame, mayHavePrefix, readFrame } from '@millrace/client/internal/registry/framing';
 import type { Inspector } from '@millrace/client/internal/registry/inspector';

@@ -1,3 +1,7 @@
+// The two ways in which `millrace consume` reads: `plainSource` with a consumer that has no group, and `groupSource` as a member
+// of a consumer group. Each passes its batches to the printer until the tracker (consume-tracker.ts) or `--until` ends the read,
+// and waits whenever stdout applies back-pressure.
+
 import type {
   Client,
   Consumer,

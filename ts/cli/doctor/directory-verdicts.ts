@@ -1,3 +1,6 @@
+// The checks of `millrace doctor` for a data directory: permissions, filesystem, write cache, O_DIRECT and free space. Each turns
+// measured facts (facts.ts) into a row of the report, with a verdict and advice. verdicts.ts has the checks of the machine.
+
 import type { Facts } from './facts.js';
 import { type Row, row, size } from './format.js';
 import type { Mount } from './proc.js';

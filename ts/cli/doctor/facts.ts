@@ -1,3 +1,7 @@
+// Gathers what `millrace doctor` knows about the machine and one data directory, from /proc, /sys and short probes in the native
+// module. Synced writes are timed twice, with the cores idle and with the cores kept awake, which tells a slow drive from a CPU
+// that wakes slowly from deep sleep.
+
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { availableParallelism, release } from 'node:os';
 import { dirname, resolve } from 'node:path';

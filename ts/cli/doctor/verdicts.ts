@@ -1,3 +1,6 @@
+// The checks of `millrace doctor` for the machine. Each turns measured facts (facts.ts) into a row of the report: ok, a warning,
+// or a failure that would keep a node from running, with advice. They do no I/O, so tests can pass in any machine's facts.
+
 import { isNotInstalled, serverAdvice } from '../../native/server-library.js';
 import { directoryRows } from './directory-verdicts.js';
 import type { Facts, SyncFact } from './facts.js';

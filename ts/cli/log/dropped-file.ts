@@ -1,3 +1,7 @@
+// Reads a file of "dropped records" for `millrace log dump`. When a node has to drop records that may have been acknowledged, it
+// keeps their batches in such a file, so that an operator can still retrieve them. The file may be damaged, so the reader checks
+// each batch's CRC, and after a bad one searches for the next intact batch.
+
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { ok } from '@millrace/common/result';
 import type { DroppedRange } from '@millrace/protocol/admin/scrub';

@@ -1,3 +1,6 @@
+// What `millrace log dump` and `millrace log verify` share. An "inspection" reads a stopped node's files as recovery would, but
+// changes nothing. A "torn tail" is an incomplete last write, which recovery would cut off.
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { failed, type Result } from '@millrace/common/result';

@@ -1,3 +1,6 @@
+// The text of `millrace mirror status`. A mirror copies topics from another cluster. To "cut over" is to move the clients to this
+// cluster and make the copies writable, and an "obstacle" is a reason why that is not safe yet.
+
 import {
   type CutOver,
   type CutOverObstacle,

@@ -1,3 +1,6 @@
+// Parses the input of `millrace produce --json`, which is one JSON object for each record, such as {"key": "k", "value": "v"}. It
+// also encodes keys and values with the schemas of `--key-subject` and `--subject`.
+
 import { type RecordPart, schemaIdHeaders } from '@millrace/client';
 import type { SchemaSerializer } from '@millrace/client/registry';
 import { decodeBase64 } from '@millrace/common/bytes';

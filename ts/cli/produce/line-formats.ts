@@ -1,3 +1,6 @@
+// Turns each input line of `millrace produce` into a record, and adds it to the batcher. A line is a whole value, a key and a
+// value around `--key-separator`, or with `--json` a JSON object. Values are passed as ranges of the input, to avoid a copy.
+
 import { encodeValue, parseJson, parseRecordLine, type Serializers } from './json-record.js';
 import type { LineHandler } from './lines.js';
 import { checkPartition, type OutgoingHeaders, type RecordBatcher } from './record-batcher.js';

@@ -1,3 +1,6 @@
+// Builds the TypeScript source that `millrace schema types` prints. typescript.ts and json-schema-types.ts walk a schema, and use
+// these helpers to write its types as text.
+
 /** Built-in types that the generated code uses. */
 const reservedNames = ['Uint8Array'];
 

@@ -1,3 +1,5 @@
+// Converts a JSON Schema to TypeScript types, for `millrace schema types`.
+
 import { type JsonSchema, type ParsedJsonSchema, parseJsonSchema } from '@millrace/client/internal/registry/formats/json-schema';
 import type { SchemaSource } from '@millrace/protocol/schemas/source';
 import { arrayOf, type Declarations, literal, mapOf, objectOf, parenthesized, unionOf } from './declarations.js';

@@ -1,3 +1,6 @@
+// Converts a schema from the registry to TypeScript types, for `millrace schema types`. Avro and Protobuf are converted here, and
+// JSON Schema in json-schema-types.ts.
+
 import { isWrapped } from '@millrace/client/internal/registry/formats/avro/encode';
 import { logicalOf } from '@millrace/client/internal/registry/formats/avro/logical';
 import { type ProtoField, type ProtoMessage, scalarOf } from '@millrace/client/internal/registry/formats/protobuf/scalars';

@@ -1,3 +1,9 @@
+// Turns the measurements of `millrace tune` into node settings, each with the reason that the command prints.
+//
+// A node has several "shards", each with one data thread. A shard syncs incoming records to its write-ahead "journal", and also
+// writes them to the partitions' segment files. A "checkpoint" syncs the segments, which frees the journal's space. A "depth" is
+// the number of writes in flight at once.
+
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { formatCores } from '../../model/config/core-list.js';
 import type { ProfileSettings } from '../../model/config/hardware-profile.js';

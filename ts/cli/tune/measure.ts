@@ -1,3 +1,7 @@
+// The disk benchmarks of `millrace tune` and `millrace qualify`. They imitate the three ways in which a node writes: synced
+// writes to its write-ahead journal, writes to segment files, and "direct appends", in which a partition's batches go straight to
+// its segment and are synced there. choose.ts derives settings from the results.
+
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { diskOf } from '../../native/block-devices.js';

@@ -1,3 +1,5 @@
+// Formats the measurements and the chosen settings of `millrace tune` and `millrace qualify` for people.
+
 import type { NetworkCard } from '../../native/network.js';
 import { columns } from '../client/columns.js';
 import { microseconds } from '../doctor/format.js';
