@@ -1,4 +1,5 @@
-// What the load generator needs from a cluster, independent of the protocol.
+// What the load generator of `millrace load` needs from a cluster, independent of the protocol. A "driver" provides it:
+// kafka-driver.ts over the Kafka protocol, and websocket-driver.ts through Millrace's SDK.
 
 import type { ConnectOptions } from '@millrace/client';
 import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
@@ -86,7 +87,10 @@ export interface Driver {
   openWriter(topic: string, partitionsCount: number): Promise<Writer>;
   /** Starts a consumer with its own connections. It reads until the driver is closed. */
   openReader(selection: Selection, onRecord: OnRecord): Promise<void>;
-  /** Only a driver with tables has this. It ends their connections, and returns the longest time for which one was not live. */
+  /**
+   * Closes the connections of all pages, which are the simulated browser tabs that each show one key in a table. Returns the
+   * longest time for which a page was out of date, in milliseconds. Only the WebSocket driver has this method.
+   */
   closePages?(): number;
   /** Ends all writers and readers. Batches that are not acknowledged are abandoned. */
   close(): Promise<void>;

@@ -1,5 +1,9 @@
 // Decides which missing records a topic's retention or compaction was allowed to remove. Every bound errs towards "allowed", so
 // that a correct cluster is never accused of loss.
+//
+// read-back.ts uses two checks. `RetentionCheck` bounds the log start offset. Say `retention.ms` is 60 s, and 1,000 records had
+// been sent 59 s ago; the missing second allows for clock skew. If the log now starts at offset 1,200, then 200 records were
+// deleted too early. `LastRecords` checks that compaction has kept the last record of every key.
 
 import { firstCursor, type SequenceCounts, sequenceId, valueLayout } from './records.js';
 import { readsOneKey, type Workload } from './workload.js';

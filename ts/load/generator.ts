@@ -1,5 +1,10 @@
-// One thread of the load generator: its share of a run's producers and consumers. run.ts calls these methods from the main
-// thread.
+// One thread of the load generator of `millrace load`: its share of a run's producers and consumers. run.ts calls the methods of
+// `Generator` from the main thread: `prepare`, `start`, then `sample` twice a second, and at the end the checks.
+//
+// A record is "due" at its scheduled send time, from which its latencies count. A "lane" is a partition, or a key if consumers
+// filter by key. A "reading" is a set of lanes whose records must each arrive once, with the consumers that read them. A "page"
+// simulates a browser tab that shows the latest value of one key. The "read-back" reads the partitions again after the run, to
+// find lost records.
 
 import { assert } from '@millrace/common/assert';
 import { slicesOf } from '@millrace/common/collections';

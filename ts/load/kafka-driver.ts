@@ -84,7 +84,10 @@ export class KafkaDriver implements Driver {
     return { nodeIds, leaders };
   }
 
-  /** A dead broker stays in the metadata until its session expires, or for as long as the cluster has no quorum. */
+  /**
+   * Finds the brokers that refuse connections, by sending each an ApiVersions request. The metadata is not enough: a dead broker
+   * stays in it until its session expires, or for as long as the cluster has no quorum.
+   */
   #ping(): void {
     for (const [id, broker] of this.#brokers) {
       const ping = this.#session.cluster.connection(broker).request(apiVersions, [0, 0], () => ({}));

@@ -17,7 +17,7 @@ export const requestTimeoutMs = 30_000;
 const backoff = { initialMs: 20, maxMs: 250 };
 const retriableCodes = new Set<number>(Object.values(kafkaErrors).flatMap(({ code, isRetriable }) => (isRetriable ? code : [])));
 
-/** An error code in a response. Every other error of a request is a connection's, and is retriable. */
+/** An error code in a broker's response. Any other error of a request comes from its connection, and is retriable. */
 export class BrokerError extends Error {
   readonly code: number;
 

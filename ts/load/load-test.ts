@@ -56,7 +56,7 @@ type Measured = Figures & Pick<LoadResult, 'nodes'>;
 
 const defaultReplicas = 3;
 const probeTimeoutMs = 60_000;
-/** Topics and groups that are created or deleted at once. */
+/** The most topics or groups that are created or deleted at once. */
 const changesMax = 8;
 const search = { rateMax: 2 ** 30, narrowingSteps: 4 };
 

@@ -118,7 +118,8 @@ export class Machines {
   }
 
   /**
-   * A message that is sent after the topic's deletion creates it again. That topic ends before the messages that we have read.
+   * Whether this machine's last message has created the topic again, after another machine deleted it. The new topic then ends
+   * before the offset up to which this machine has read.
    */
   async #hasRecreatedTopic(): Promise<boolean> {
     if (this.#hasForeignRecord || !this.#machines.has(this.#id)) return false;

@@ -4,6 +4,13 @@
 // latency counts from then. If the buffer is full, records are built later but keep their due times. Without a rate, a record is
 // due when the buffer has room for it. With a ramp, the rate changes over time, and record `n` is due when its integral reaches
 // `n`.
+//
+// The thread writes in "rounds": at each tick of its pacer, `write` builds every record that is due. At 10,000 records/s, a
+// record is due every 100 µs, so a round comes every 300 µs and has three records.
+//
+// A "stall" is a wait of a second or more for a partition's next acknowledgement. The generator itself could cause such a wait,
+// by being too busy to read the response. So a timer counts a "beat" every 50 ms, and a wait is a stall only if the thread was
+// responsive for at least 15 beats of it.
 
 import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { layout } from '@millrace/protocol/records/header';
@@ -28,9 +35,7 @@ const graceUs = 5e6;
 const recordOverhead = 32;
 
 export const beatMs = 50;
-/**
- * In a wait with fewer beats, the thread may have been too busy to read the acknowledgement. That is no stall.
- */
+/** The fewest beats in a stall. With fewer, the thread may have been too busy to read the acknowledgement. */
 const stallBeatsMin = 15;
 
 export interface ProducerPlan {
@@ -93,7 +98,7 @@ export class Producers {
   readonly #keys: readonly { readonly bytes: Uint8Array; readonly partition: number }[];
   /** This thread's records per second, or 0. */
   readonly #rate: number;
-  /** Its rate during the warm-up, and by how much that rises in each second afterwards. */
+  /** This thread's rate during the warm-up. `#slope` is by how much the rate rises in each second afterwards. */
   readonly #firstRate: number;
   readonly #slope: number;
   readonly #bufferSize: number;

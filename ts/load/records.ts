@@ -1,7 +1,11 @@
 // The records of a load test, and the check for loss, duplicates and order.
 //
-// Each producer numbers its records from 0 in each lane (see workload.ts), and these records form a sequence. A value begins with
-// the fields below, in little-endian order. The payload follows: random bytes, or a line of a file.
+// A "lane" is a partition, or a key if consumers filter by key. Each producer numbers its records from 0 in each lane, and these
+// records form a "sequence". Say records 0 to 5 of a sequence were acknowledged, and a consumer has received 0, 1, 3 and 3. Then
+// 2 is lost, 3 is duplicated, and 4 and 5 are undelivered so far. These are the check's "findings". A "table" shows only the
+// latest record of one key, its "row", so it may skip records.
+//
+// A value begins with the fields below, in little-endian order. The payload follows: random bytes, or a line of a file.
 
 import { randomFillSync } from 'node:crypto';
 import { count, object, type TypeOf } from '../rpc/schema.js';
@@ -37,7 +41,10 @@ export function valuesOf(size: number, payloads?: readonly string[]) {
   return values.map((bytes) => ({ bytes, view: new DataView(bytes.buffer, bytes.byteOffset) }));
 }
 
-/** Counts of records. A record that the log has wrong counts once. Otherwise each subscription counts separately. */
+/**
+ * What the check has found wrong, as counts of records. A fault in the log itself counts once. A fault in delivery counts once
+ * for each subscription that saw it.
+ */
 export const findingsSchema = object({
   /** Acknowledged records that are missing from the log, or that a consumer skipped although the log has them. */
   lost: count,
@@ -183,12 +190,14 @@ export class RecordCheck {
     return true;
   }
 
-  /** The table is opened again, and has no row. */
+  /** Forgets the table's row. Call it when the table is opened again, because it then starts without one. */
   forgetRow(): void {
     Object.assign(this.#row ?? {}, { id: -1, number: -1 });
   }
 
-  /** Producers have no common order, so the last record of any of them is a right row. */
+  /**
+   * Checks the row that a table shows at the end. Producers have no common order, so the last record of any of them is correct.
+   */
   #rowResult({ id, number }: { id: number; number: number }, { sent, acknowledged }: SequenceCounts) {
     const isWritten = [...this.#received.keys()].some((each) => (acknowledged[each] ?? 0) > 0);
     const findings = { ...this.#findings };

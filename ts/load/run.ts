@@ -1,5 +1,10 @@
 // One run of a workload on this machine: it divides the clients among the threads, samples them, waits for the last record,
 // and reads the log back.
+//
+// Each thread runs a `Generator` (generator.ts), and load-test.ts calls `prepare`, `measure` and `close`. A run warms up,
+// measures, and then drains: it waits until all records are acknowledged and delivered. Reading the log back then shows whether
+// the cluster still has every acknowledged record. A "stall" is a wait of a second or more for a partition's next
+// acknowledgement, and a "page" simulates a browser tab that shows the latest value of one key.
 
 import { cpus, hostname } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -112,7 +117,10 @@ export class LoadRun {
   #usage = readUsage();
   #limits = limitsOf({});
   #retentionCheckedMs = 0;
-  /** When a thread was saturated in a run with requests. The generator is also their server, so such a wait is no stall. */
+  /**
+   * The periods in which a thread was saturated, in a run with requests. The generator also serves those requests, so a wait in
+   * these periods is not the cluster's stall.
+   */
   readonly #busySpans: Stall[] = [];
 
   /** Aborting `signal` ends the run early, with the figures so far. */
@@ -344,7 +352,7 @@ export class LoadRun {
     if (log.readBack.unchecked > 0 && (isCompacted || Number.isFinite(size) || ageMs <= this.#nowUs() / 1000)) findings.lost = 0;
     const missed =
       missedCount > 0 ? [`Consumers missed ${countText(missedCount)} of their records, which the log no longer has.`] : [];
-    // Consumers repeat what is wrong in the log, once for each subscription. The log has the number of records.
+    // Every subscription sees a fault in the log again, which would multiply it. So the log's own count is used if it has one.
     for (const kind of Object.keys(findings) as (keyof Findings)[]) findings[kind] = log.findings[kind] || findings[kind];
     const readSeconds = (max(({ measured }) => measured.endUs) + max(({ measured }) => -measured.fromUs)) / 1e6;
     const { writing, catchingUp } = this.#loads;

@@ -1,4 +1,9 @@
 // The driver for Millrace's WebSocket protocol. It uses the SDK as an application would.
+//
+// `openReader` opens the kind of consumer that the workload's `delivery` names. A "queue" is a share group. A "page" simulates a
+// browser tab: it has its own connection, and a table that shows the latest value of one key. The table is "live" while it is up
+// to date, and "stale" otherwise. A "visitor" is a client whose token is limited to one key. With `request`, the consumers are
+// servers that reply to each record.
 
 import { randomUUID } from 'node:crypto';
 import {

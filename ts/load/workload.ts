@@ -31,9 +31,10 @@ export const workloadSchema = object({
   /** Consumers per subscription. */
   consumers: count,
   /**
-   * The consumers of a `stream` subscription divide the partitions. A `filtered` subscription receives one key, and
-   * a `table` is a page that shows the latest value of one. The consumers of a `group` are members of a consumer group, and those of a `queue` of a share group. With `request`, they are the servers
-   * of a service, and a record is acknowledged by its reply.
+   * How the records are consumed. The consumers of a `stream` subscription divide the partitions. A `filtered` subscription
+   * receives one key, and a `table` simulates a web page that shows the latest value of one key. The consumers of a `group` are
+   * members of a consumer group, and those of a `queue` are members of a share group. With `request`, the consumers reply to each
+   * record, and the reply counts as its acknowledgement.
    */
   delivery: oneOf(...deliveries),
   /** Each filtered subscription or table logs in with a token that is limited to its key. */

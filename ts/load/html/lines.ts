@@ -1,3 +1,5 @@
+// Draws the line charts of a load test's HTML report as inline SVG, with their axes and legends. page.ts chooses the lines.
+
 import { type Content, type Markup, tag } from './markup.js';
 import { type Scale, tickText } from './scale.js';
 
