@@ -58,7 +58,6 @@ impl Cleaning {
         self.last_generation = self.last_generation.max(state.compaction().progress.generation).next();
         state.log_mut().begin_cleaning(self.last_generation);
         Some(CleaningPlan {
-            partition: state.id(),
             directory: cx.env.paths.partition(&state.id()),
             generation: self.last_generation,
             segments,

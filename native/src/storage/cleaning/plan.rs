@@ -5,7 +5,7 @@
 use crate::storage::log::compaction::CompactionConfig;
 use crate::storage::log::segment::SegmentName;
 use crate::storage::log::transactions::aborted_file::AbortedLookup;
-use crate::storage::types::{Generation, Offset, PartitionId};
+use crate::storage::types::{Generation, Offset};
 use std::path::PathBuf;
 
 /// The figures by which the next partition to clean is chosen. Sizes count whole segments.
@@ -42,7 +42,6 @@ pub struct PlannedSegment {
 /// - the last batch, because readers and followers reach an offset only through a batch that ends there.
 #[derive(Clone, Debug)]
 pub struct CleaningPlan {
-    pub partition: PartitionId,
     pub directory: PathBuf,
     /// The generation of the files that this pass writes.
     pub generation: Generation,

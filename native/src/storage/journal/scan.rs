@@ -184,7 +184,7 @@ impl Scanner {
 
     /// Ignores an unreadable block, because most data past the last intact write is left over from earlier passes.
     async fn block_after_end(&mut self, position: u64) -> IoResult<Option<HeaderBlock>> {
-        match self.header_block(position, 0).await {
+        match self.header_block(position).await {
             Err(error) if error.is_unreadable() => Ok(None),
             found => found,
         }
@@ -209,7 +209,7 @@ impl Scanner {
     }
 
     async fn write_at(&mut self, position: u64) -> IoResult<Option<ScannedWrite>> {
-        let Some(first) = self.header_block(position, 0).await? else { return Ok(None) };
+        let Some(first) = self.header_block(position).await? else { return Ok(None) };
         let header = first.header;
         let is_expected = header.number == self.number
             && first.block_index == 0
@@ -227,8 +227,7 @@ impl Scanner {
         Ok(is_intact.then_some(write))
     }
 
-    async fn header_block(&mut self, position: u64, index: u64) -> IoResult<Option<HeaderBlock>> {
-        let position = position + index * BLOCK_SIZE as u64;
+    async fn header_block(&mut self, position: u64) -> IoResult<Option<HeaderBlock>> {
         let Some(at) = self.windows.load(position, BLOCK_SIZE as u64).await? else { return Ok(None) };
         Ok(decode_block(&self.windows.buffer().bytes()[at..at + BLOCK_SIZE], position, &self.start.incarnation))
     }

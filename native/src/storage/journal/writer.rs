@@ -62,7 +62,6 @@ pub struct JournalCounters {
     pub writes: u64,
     pub entries: u64,
     pub bytes: u64,
-    pub bytes_copied: u64,
     /// Direct appends, and the bytes of batches that they took to their segments instead.
     pub direct_appends: u64,
     pub direct_append_bytes: u64,
@@ -345,7 +344,6 @@ impl<T> Journal<T> {
         let mut memory = self.memory.slot();
         let out = &mut self.memory.bytes_mut(&mut memory)[..group.size()];
         let payload_positions = group.gather.pack(entries_end(group.entries.len()), out);
-        self.counters.bytes_copied += group.gather.payload_size() as u64;
         let slices = vec![self.memory.slice(&memory, 0, group.size())];
         Gathered { memory, slices, payload_positions }
     }
@@ -358,7 +356,6 @@ impl<T> Journal<T> {
         let mut slices = Vec::with_capacity(1 + group.gather.slice_count_max());
         slices.push(buffer.io_slice(0, header_size));
         let payload_positions = group.gather.plan(header_size, &mut buffer, header_size, &mut slices);
-        self.counters.bytes_copied += edges_size as u64;
         Gathered { memory: WriteBuffer::Buffer(buffer), slices, payload_positions }
     }
 
@@ -573,11 +570,6 @@ impl<T> Journal<T> {
         let is_extending = matches!(self.extension, Extension::Allocating | Extension::Writing(_));
         self.space.live_size() > self.config.replay_size_max.min(replay_size_max).min(self.capacity() / 2)
             || (self.is_starved() && (!is_extending || self.space.has_wrapped()))
-    }
-
-    #[must_use]
-    pub fn file(&self) -> FileId {
-        self.file
     }
 
     /// See `Store::check_invariants`.

@@ -7,7 +7,6 @@
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::protocol::records::sealed::{FormatError, open, seal};
-use std::fmt;
 
 const MAGIC: [u8; 4] = *b"MREP";
 const VERSION: u16 = 1;
@@ -42,19 +41,6 @@ pub struct EpochRegression {
     pub latest: EpochStart,
     pub given: EpochStart,
 }
-
-impl fmt::Display for EpochRegression {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { latest, given } = self;
-        write!(
-            f,
-            "leader epoch {} at offset {} cannot follow epoch {} at offset {}",
-            given.leader_epoch, given.start_offset, latest.leader_epoch, latest.start_offset
-        )
-    }
-}
-
-impl std::error::Error for EpochRegression {}
 
 /// The epoch history. Epochs and start offsets both increase strictly. An empty history allocates no memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

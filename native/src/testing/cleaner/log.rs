@@ -10,7 +10,7 @@ use crate::storage::cleaning::{CleaningPlan, PlannedSegment};
 use crate::storage::log::compaction::CompactionConfig;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::transactions::aborted::AbortedIndex;
-use crate::storage::types::{Generation, Offset, PartitionId};
+use crate::storage::types::{Generation, Offset};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
@@ -55,7 +55,6 @@ pub struct TestLog {
 impl Default for TestLog {
     fn default() -> Self {
         let plan = CleaningPlan {
-            partition: PartitionId::default(),
             directory: "/partition".into(),
             generation: Generation(1),
             segments: Vec::new(),

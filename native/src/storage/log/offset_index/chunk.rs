@@ -4,7 +4,6 @@ use super::{Entry, OffsetIndex};
 use crate::protocol::records::batch::NO_TIMESTAMP;
 use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::sealed::{Fields, FormatError};
-use std::fmt;
 
 pub const CHUNK_SIZE: usize = 4096;
 pub const ENTRIES_PER_CHUNK: usize = (CHUNK_SIZE - HEADER_SIZE) / ENTRY_SIZE;
@@ -33,22 +32,6 @@ pub enum ChunkError {
     /// The index extends beyond the trusted end of the log.
     BeyondLog,
 }
-
-impl fmt::Display for ChunkError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Missing => write!(f, "index file is truncated"),
-            Self::Corrupt => write!(f, "index chunk has an invalid checksum"),
-            Self::UnknownVersion(version) => write!(f, "index chunk has unknown version {version}"),
-            Self::Foreign => write!(f, "index chunk belongs to another segment or file position"),
-            Self::Count => write!(f, "index chunk has an invalid number of entries"),
-            Self::Order => write!(f, "index entries out of order"),
-            Self::BeyondLog => write!(f, "index extends beyond the end of the log"),
-        }
-    }
-}
-
-impl std::error::Error for ChunkError {}
 
 impl From<FormatError> for ChunkError {
     fn from(_: FormatError) -> Self {
