@@ -10,7 +10,7 @@
 
 use super::event_abi::{FILE_REGION_WORDS, STORE_CODES, encode_file_region, exact, index_of, read_failure};
 use crate::storage::log::partition::Partition;
-use crate::storage::{HotSlice, ReadOutcome, Store, Tail};
+use crate::storage::{HotBatch, ReadOutcome, Store, Tail};
 
 /// Numbers per batch that a read finds in ring memory: ring, high and low half of the slot position (which can exceed a
 /// double's exact range), byte offset in the ring's data area, size, base offset, next offset.
@@ -77,7 +77,7 @@ pub fn put_extent(state: &Partition, words: &mut [f64]) {
 
 /// Encodes one tail and returns the number of words used, or `None` if it does not fit. The first tail is truncated to fit.
 pub fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first: bool) -> Option<usize> {
-    let slices = tail.map_or(&[] as &[HotSlice], |tail| &tail.slices);
+    let slices = tail.map_or(&[] as &[HotBatch], |tail| &tail.slices);
     let capacity = words.len().checked_sub(TAIL_WORDS)? / SLICE_WORDS;
     if slices.len() > capacity && !is_first {
         return None;
@@ -93,7 +93,7 @@ pub fn put_tail(store: &Store, tail: Option<&Tail>, words: &mut [f64], is_first:
     Some(TAIL_WORDS + count * SLICE_WORDS)
 }
 
-fn put_slice(store: &Store, slice: &HotSlice, words: &mut [f64]) {
+fn put_slice(store: &Store, slice: &HotBatch, words: &mut [f64]) {
     let data = store.ring(slice.ring).data();
     let at = (slice.slice.address() - data.address()) as f64;
     let (high, low) = ((slice.ring_position >> 32) as u32, slice.ring_position as u32);

@@ -14,7 +14,7 @@ use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
 use crate::push::Hub;
 use crate::ring::{Claim, LeaseHolder, RingWriter};
-use crate::storage::HotSlice;
+use crate::storage::HotBatch;
 use std::sync::Arc;
 
 /// How soon a sleeping shard has to read the batches in a ring, in ascending order of urgency.
@@ -175,7 +175,7 @@ impl Links {
     }
 
     /// Protects the slices until `release_leases`. Returns false if one of them may already have been overwritten.
-    pub(super) fn lease(&mut self, shard: u32, slices: &[HotSlice]) -> bool {
+    pub(super) fn lease(&mut self, shard: u32, slices: &[HotBatch]) -> bool {
         slices.iter().all(|slice| {
             let lease = &mut self.by_shard[shard as usize].leases[slice.ring as usize];
             if lease.held().is_none() {

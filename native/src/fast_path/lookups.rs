@@ -17,7 +17,7 @@ use crate::io::{AlignedBuffer, FileSpan};
 use crate::protocol::kafka::AbortedTransaction;
 use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{Generation, Offset, RequestId};
-use crate::storage::{HotSlice, ReadBytes, ReadError, ReadOutcome, Store, TryRead};
+use crate::storage::{HotBatch, ReadBytes, ReadError, ReadOutcome, Store, TryRead};
 use rustc_hash::FxHashMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -66,7 +66,7 @@ pub struct Batches {
 #[derive(Debug)]
 pub enum Location {
     /// May be accessed only under a lease on each slice's ring (durability.md rule 17).
-    Ring(Vec<HotSlice>),
+    Ring(Vec<HotBatch>),
     /// Sending fails once the shard has closed the file, which it does before the file changes (rule 18).
     File(FileSpan),
     Buffer(Arc<AlignedBuffer>),
@@ -74,7 +74,7 @@ pub enum Location {
 
 impl Batches {
     /// Returns `None` if there are no slices.
-    pub fn in_ring(slices: Vec<HotSlice>, generation: Generation) -> Option<Self> {
+    pub fn in_ring(slices: Vec<HotBatch>, generation: Generation) -> Option<Self> {
         let (next, size) = (slices.last()?.next, slices.iter().map(|slice| slice.slice.size()).sum());
         Some(Self { location: Location::Ring(slices), size, next, generation })
     }
@@ -158,7 +158,7 @@ impl LookupServer {
         }
         Some(match store.try_read(handle, generation, range.clone(), size_max) {
             TryRead::Hot(slices) => job.found(Batches::in_ring(slices, generation)),
-            TryRead::InFile { span, next, .. } => {
+            TryRead::InFile { span, next } => {
                 job.found(Some(Batches { location: Location::File(span), size: span.size, next, generation }))
             }
             TryRead::NeedsIo if store.await_read_ahead(handle, id, range.start) => return self.wait(id, job),

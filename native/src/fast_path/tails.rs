@@ -17,9 +17,8 @@
 //!
 //! The locks are held only to copy offsets and batch locations, never during I/O.
 
-use crate::storage::log::partition::HotBatch;
 use crate::storage::types::Offset;
-use crate::storage::{HotSlice, ReadError, ServedOffsets, Store, hot_slices};
+use crate::storage::{HotBatch, ReadError, ServedOffsets, Store, hot_slices};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -82,7 +81,7 @@ impl TailState {
     }
 
     /// The leading batches of the range, if the tail lists them. `floor` returns the oldest valid position of a ring.
-    pub fn batches(&mut self, range: Range<Offset>, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotSlice> {
+    pub fn batches(&mut self, range: Range<Offset>, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotBatch> {
         self.has_readers = true;
         hot_slices(&self.batches, range.start, range.end, size_max, floor)
     }

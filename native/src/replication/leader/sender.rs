@@ -188,7 +188,7 @@ impl Sender {
         let read = stream.read.take();
         self.loaded_count -= usize::from(read.is_some());
         let batches = match &read {
-            Some(read) => vec![StoredBatch { slice: read.buffer.io_slice(0, read.size), base: stream.next, next: read.next }],
+            Some(read) => vec![StoredBatch { slice: read.buffer.io_slice(0, read.size), next: read.next }],
             None => cx.store.batches_in_memory(stream.partition, stream.next, frame_size),
         };
         let (count, size) = match batches.last() {

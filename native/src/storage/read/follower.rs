@@ -2,10 +2,10 @@
 //! no memory: a follower that falls behind reads from the files. `copy_received` serves the consumers of a follower.
 
 use super::file_read::FileRead;
-use super::hot::{HotSlice, hot};
+use super::hot::hot;
 use crate::io::{ReadBuffers, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
-use crate::storage::log::partition::Partition;
+use crate::storage::log::partition::{HotBatch, Partition};
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::{BatchOffsets, FilePosition, Offset};
@@ -15,7 +15,6 @@ use crate::storage::{ReadBytes, ReadError};
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
     pub slice: SharedSlice,
-    pub base: Offset,
     pub next: Offset,
 }
 
@@ -41,7 +40,7 @@ pub fn batches_in_memory(
     let mut batches = partitions.get(partition).map_or_else(Vec::new, |state| unwritten_batches(state, offset, size_max));
     if batches.is_empty() {
         let hot = hot(partitions, rings, partition, offset, Offset::MAX, size_max);
-        batches.extend(hot.into_iter().map(|HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
+        batches.extend(hot.into_iter().map(|HotBatch { slice, next, .. }| StoredBatch { slice, next }));
     }
     batches
 }
@@ -83,7 +82,7 @@ fn unwritten_batches(state: &Partition, offset: Offset, size_max: usize) -> Vec<
             break;
         }
         let header = BatchHeader::parse(batch.slice.bytes()).expect("the batch was validated before it was appended");
-        batches.push(StoredBatch { slice: batch.slice.clone(), base: header.base(), next: header.next() });
+        batches.push(StoredBatch { slice: batch.slice.clone(), next: header.next() });
     }
     batches
 }

@@ -2,22 +2,11 @@
 //!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
-use crate::io::SharedSlice;
 use crate::storage::log::partition::HotBatch;
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::Offset;
 use std::collections::VecDeque;
-
-/// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
-#[derive(Clone, Debug)]
-pub struct HotSlice {
-    pub ring: u32,
-    pub ring_position: u64,
-    pub slice: SharedSlice,
-    pub base: Offset,
-    pub next: Offset,
-}
 
 /// The end of a partition as seen by a tailing reader.
 #[derive(Debug)]
@@ -28,7 +17,7 @@ pub struct Tail {
     /// See `Partition::is_committed`. It covers everything up to the high watermark.
     pub is_committed: bool,
     /// Batches below the high watermark. Empty if the first of them is no longer in ring memory.
-    pub slices: Vec<HotSlice>,
+    pub slices: Vec<HotBatch>,
 }
 
 /// See `Store::tail`.
@@ -51,7 +40,7 @@ pub fn hot(
     offset: Offset,
     limit: Offset,
     size_max: usize,
-) -> Vec<HotSlice> {
+) -> Vec<HotBatch> {
     let floor = |ring: u32| rings[ring].reader.floor();
     partitions.get(partition).map_or_else(Vec::new, |state| hot_slices(state.hot(), offset, limit, size_max, floor))
 }
@@ -63,10 +52,10 @@ pub fn hot_slices(
     limit: Offset,
     size_max: usize,
     floor: impl Fn(u32) -> u64,
-) -> Vec<HotSlice> {
+) -> Vec<HotBatch> {
     let at = batches.partition_point(|hot| hot.next <= offset);
     let Some(first) = batches.get(at).filter(|hot| hot.base <= offset) else { return Vec::new() };
-    let mut slices: Vec<HotSlice> = Vec::new();
+    let mut slices: Vec<HotBatch> = Vec::new();
     let mut size = 0;
     let mut expected = first.base;
     for hot in batches.range(at..) {
@@ -77,11 +66,7 @@ pub fn hot_slices(
         }
         size += hot.slice.size();
         expected = hot.next;
-        slices.push(slice_of(hot));
+        slices.push(hot.clone());
     }
     slices
-}
-
-fn slice_of(hot: &HotBatch) -> HotSlice {
-    HotSlice { ring: hot.ring, ring_position: hot.ring_position, slice: hot.slice.clone(), base: hot.base, next: hot.next }
 }

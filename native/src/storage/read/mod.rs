@@ -26,7 +26,7 @@ use super::rings::Rings;
 use super::segments::index::start_at_offset;
 use super::segments::{SegmentCache, written_part};
 use super::writeback::Writeback;
-use super::{Event, ReadBytes, ReadError, TaskResult, TimestampMatch, Waiter, repair};
+use super::{Event, HotBatch, ReadBytes, ReadError, TaskResult, TimestampMatch, Waiter, repair};
 use crate::io::{FileId, FileSpan, ReadBuffers};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::offset_index::OffsetIndex;
@@ -38,7 +38,7 @@ use crate::storage::types::{BatchOffsets, Generation, Offset, RequestId};
 use batch_verifier::BatchOrder;
 use file_read::{FileRead, ReadTask, Reader, read_batches};
 use follower::{FollowerRead, batches_in_memory, copy_received};
-use hot::{HotSlice, hot};
+use hot::hot;
 use parked::{Parked, ParkedRequests};
 use read_ahead::{ReadAheadJobs, WaitingRead};
 use reverify::reverify;
@@ -50,7 +50,7 @@ const READ_BUFFERS_SIZE_MAX: usize = 16 << 20;
 
 #[derive(Debug)]
 pub enum ReadOutcome {
-    Hot(Vec<HotSlice>),
+    Hot(Vec<HotBatch>),
     /// A verified zero-copy region of a segment file.
     FileRegion(FileRegion),
     /// The result will be delivered as an event with the request id.
@@ -65,11 +65,10 @@ pub enum ReadOutcome {
 #[derive(Debug)]
 pub enum TryRead {
     /// The batches are in ring memory. There is at least one, even if it exceeds the requested size.
-    Hot(Vec<HotSlice>),
+    Hot(Vec<HotBatch>),
     /// The batches are in a segment file, already verified and in the page cache.
     InFile {
         span: FileSpan,
-        base: Offset,
         next: Offset,
     },
     /// There is nothing readable at this offset yet.
@@ -207,7 +206,7 @@ impl ReadPath {
         let found = self.zero_copy.locate(cx, &read).filter(|location| self.zero_copy.is_resident(location));
         let Some(FileLocation { key, span, begin, end }) = found else { return TryRead::NeedsIo };
         self.read_ahead.on_cached_read(cx, &mut self.zero_copy, key, VerifiedRange { from: begin, to: end });
-        TryRead::InFile { span, base: begin.offset, next: end.offset }
+        TryRead::InFile { span, next: end.offset }
     }
 
     /// Resumes a zero-copy read that waited for verification, falling back to a copying read.

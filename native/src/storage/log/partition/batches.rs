@@ -294,7 +294,7 @@ impl WriteQueue {
     }
 }
 
-/// A batch that tailing readers can read directly from ring memory.
+/// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
 #[derive(Clone, Debug)]
 pub struct HotBatch {
     pub base: Offset,
