@@ -132,12 +132,7 @@ impl<'bytes> Fields<'bytes> {
     /// # Errors
     /// `TooShort`.
     pub fn bytes(&mut self, size: usize) -> Result<&'bytes [u8], FormatError> {
-        if self.rest.len() < size {
-            return Err(FormatError::TooShort { size: self.rest.len(), needed: size });
-        }
-        let (taken, rest) = self.rest.split_at(size);
-        self.rest = rest;
-        Ok(taken)
+        self.rest.split_off(..size).ok_or(FormatError::TooShort { size: self.rest.len(), needed: size })
     }
 
     /// # Errors

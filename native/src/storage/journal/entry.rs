@@ -25,35 +25,37 @@ const DIRECT_APPEND: u16 = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryKind {
     /// A batch with base offset `offset`. `value` is the offset after its last record.
-    Batch,
+    Batch = 1,
     /// The partition is about to be truncated to end at `offset`, which is byte `size` of segment `value`. Replay truncates
     /// there without inspecting the files, because they may hold data written after this or a later truncation.
-    Truncate,
+    Truncate = 2,
     /// The truncation to `offset` is complete and, in a `buffered` partition, synced.
-    TruncateDone,
+    TruncateDone = 3,
     /// The log start offset advances to `offset`.
-    LogStart,
+    LogStart = 4,
     /// The durability changes at `offset`, the log end. Everything below is synced, so this is the new recovery point.
-    Durability,
+    Durability = 5,
     /// All data is dropped, and the empty partition continues at `offset`.
-    Reset,
+    Reset = 6,
     /// No more entries follow under this ownership number. A checkpoint contains the partition up to `offset`, its log end.
-    Fence,
+    Fence = 7,
     /// The partition continues in this journal under the entry's ownership number, which is one above the previous one.
     /// `offset` is its log end and recovery point, and `value` is its log start.
-    Adopt,
+    Adopt = 8,
 }
 
-const KINDS: [(EntryKind, u8); 8] = [
-    (EntryKind::Batch, 1),
-    (EntryKind::Truncate, 2),
-    (EntryKind::TruncateDone, 3),
-    (EntryKind::LogStart, 4),
-    (EntryKind::Durability, 5),
-    (EntryKind::Reset, 6),
-    (EntryKind::Fence, 7),
-    (EntryKind::Adopt, 8),
-];
+impl EntryKind {
+    const ALL: [Self; 8] = [
+        Self::Batch,
+        Self::Truncate,
+        Self::TruncateDone,
+        Self::LogStart,
+        Self::Durability,
+        Self::Reset,
+        Self::Fence,
+        Self::Adopt,
+    ];
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -108,8 +110,7 @@ impl Entry {
     /// Appends `ENTRY_SIZE` bytes.
     pub fn encode(&self, fields: &mut FieldWriter) {
         let from = fields.bytes.len();
-        let code = KINDS.iter().find(|(kind, _)| *kind == self.kind).map(|(_, code)| *code).expect("every kind has a code");
-        fields.u8(code);
+        fields.u8(self.kind as u8);
         fields.u8(self.durability.code());
         fields.u16(u16::from(self.begins_segment) * BEGINS_SEGMENT + u16::from(self.is_direct_append) * DIRECT_APPEND);
         fields.u32(self.payload_position);
@@ -137,7 +138,7 @@ impl Entry {
         let durability = fields.u8()?;
         let flags = Some(fields.u16()?).filter(|flags| flags & !(BEGINS_SEGMENT | DIRECT_APPEND) == 0)?;
         let entry = Self {
-            kind: KINDS.iter().find(|(_, known)| *known == code)?.0,
+            kind: EntryKind::ALL.into_iter().find(|kind| *kind as u8 == code)?,
             durability: Durability::from_code(durability)?,
             begins_segment: flags & BEGINS_SEGMENT != 0,
             is_direct_append: flags & DIRECT_APPEND != 0,

@@ -95,8 +95,8 @@ impl JournalSpace {
 
     /// Frees the writes up to and including `number`, which replay no longer needs.
     pub fn free_through(&mut self, number: u64) {
-        while self.live.front().is_some_and(|extent| extent.number <= number) {
-            self.live_size -= self.live.pop_front().map_or(0, |extent| extent.size);
+        while let Some(extent) = self.live.pop_front_if(|extent| extent.number <= number) {
+            self.live_size -= extent.size;
         }
     }
 

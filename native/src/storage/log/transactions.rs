@@ -117,9 +117,8 @@ impl Transactions {
 
     /// Forgets the transactions whose markers are below `offset`, where no truncation or snapshot is expected any more.
     pub(super) fn forget_ended(&mut self, offset: Offset) {
-        while let Some(ended) = self.ended.front().filter(|ended| ended.marker < offset) {
+        while let Some(ended) = self.ended.pop_front_if(|ended| ended.marker < offset) {
             self.ended_from = ended.marker + 1;
-            self.ended.pop_front();
         }
     }
 

@@ -46,12 +46,7 @@ impl<'a> FieldReader<'a> {
     }
 
     pub fn raw(&mut self, size: usize) -> Option<&'a [u8]> {
-        if size > self.bytes.len() {
-            return None;
-        }
-        let (taken, rest) = self.bytes.split_at(size);
-        self.bytes = rest;
-        Some(taken)
+        self.bytes.split_off(..size)
     }
 
     pub fn array<const N: usize>(&mut self) -> Option<[u8; N]> {

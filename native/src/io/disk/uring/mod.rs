@@ -461,10 +461,7 @@ fn decode_result(result: i32) -> IoResult<u64> {
 /// Registers the file table, which counts against the open file limit. Returns 0 slots if that fails, which is also fine.
 fn register_slots(ring: &mut Ring) -> u32 {
     let slots = descriptors_max().min(SLOTS_MAX as usize) as u32;
-    match ring.register_files(slots) {
-        Ok(()) => slots,
-        Err(_) => 0,
-    }
+    if ring.register_files(slots).is_ok() { slots } else { 0 }
 }
 
 impl Io for UringIo {

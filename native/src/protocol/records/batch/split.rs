@@ -15,12 +15,7 @@ pub struct SplitBatches<'bytes> {
 impl<'bytes> SplitBatches<'bytes> {
     fn take(&mut self) -> Result<&'bytes [u8], BatchError> {
         let needed = size_of_batch(self.rest)? as usize;
-        if self.rest.len() < needed {
-            return Err(BatchError::TooShort { size: self.rest.len(), needed });
-        }
-        let (batch, rest) = self.rest.split_at(needed);
-        self.rest = rest;
-        Ok(batch)
+        self.rest.split_off(..needed).ok_or(BatchError::TooShort { size: self.rest.len(), needed })
     }
 }
 
