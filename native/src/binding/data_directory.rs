@@ -23,7 +23,7 @@ use super::{guarded, guarded_failure, guarded_result};
 use crate::consensus::Consensus;
 use crate::io::disk::task::{Files, block_on};
 use crate::io::disk::trace::{Trace, TraceIo};
-use crate::io::{ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads, is_directory, lock, open_io};
+use crate::io::{ErrorPathIo, Io, IoChoice, IoResult, IoThreads, is_directory, lock, open_io};
 use crate::storage::format::check_format;
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::writer::JournalConfig;
@@ -299,19 +299,12 @@ fn recover_directory(
 }
 
 fn recover_with(io: &mut dyn Io, options: &OpenOptions, given: &BindingOpenOptions) -> Result<(Topics, Recovered), OpenError> {
-    let failed = |what: &str| {
-        let what = what.to_owned();
-        move |error| OpenError::Io { what, error }
-    };
     check_format(io, &options.data)?;
-    create_directory(io, &options.data).map_err(failed("create the data directory"))?;
-    match io.lock(&DataPaths::new(&options.data).lock()) {
-        Ok(()) => {}
-        Err(IoError::WOULD_BLOCK) => return Err(OpenError::InUse),
-        Err(error) => return Err(failed("lock the data directory")(error)),
-    }
+    create_directory(io, &options.data).map_err(OpenError::io("create the data directory"))?;
+    io.lock(&DataPaths::new(&options.data).lock()).map_err(OpenError::locking("lock the data directory"))?;
     let topics = if let Some(catalog) = &given.catalog {
-        create_directory(io, &DataPaths::new(&options.data).metadata()).map_err(failed("create the metadata directory"))?;
+        create_directory(io, &DataPaths::new(&options.data).metadata())
+            .map_err(OpenError::io("create the metadata directory"))?;
         let missing = || OpenError::Corrupt(format!("the metadata journal is missing in {catalog}"));
         Topics::read(io, Path::new(catalog))?.ok_or_else(missing)?.topics
     } else {

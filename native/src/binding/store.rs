@@ -33,7 +33,7 @@ use super::usage::{BindingTopicUsage, usage_by_topic};
 use super::wakeup::{BindingDoorbell, BindingWakeup};
 use super::{guarded, guarded_failure, guarded_result};
 use crate::fast_path::is_fast_path;
-use crate::io::{AlignedBuffer, descriptors_max};
+use crate::io::{SharedSlice, descriptors_max};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::{RingReader, RingWriter};
 use crate::storage::log::latest_offsets::KeyCondition;
@@ -247,11 +247,9 @@ impl BindingStore {
                 None => AppendOrigin::Leader,
             };
             let acks = if waits_for_all { Acks::All } else { Acks::Leader };
-            let mut buffer = AlignedBuffer::new(batch.len());
-            buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
             // Batches that the sender put into a ring earlier must come first, and its JavaScript may not know about them.
             store.read_all_rings();
-            store.append_with_acks(partition, RequestId(request_id as u64), buffer.io_slice(0, batch.len()), origin, acks);
+            store.append_with_acks(partition, RequestId(request_id as u64), SharedSlice::copy_of(batch), origin, acks);
             None
         })
     }

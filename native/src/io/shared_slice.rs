@@ -1,4 +1,4 @@
-use super::disk::aligned::Allocation;
+use super::disk::aligned::{AlignedBuffer, Allocation};
 use std::sync::Arc;
 
 /// A range of memory that I/O reads or fills: part of an `AlignedBuffer`, of a ring, or of a buffer provided by JavaScript.
@@ -59,6 +59,14 @@ unsafe impl Send for SharedSlice {}
 
 impl SharedSlice {
     pub const EMPTY: Self = Self { base: std::ptr::dangling_mut(), from: 0, size: 0, owner: None };
+
+    /// A copy of `bytes` at the start of a new `AlignedBuffer`.
+    #[must_use]
+    pub fn copy_of(bytes: &[u8]) -> Self {
+        let mut buffer = AlignedBuffer::new(bytes.len());
+        buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
+        buffer.io_slice(0, bytes.len())
+    }
 
     /// # Safety
     /// `pointer..pointer+size` must stay valid for as long as this slice, or any slice derived from it, is used.

@@ -77,10 +77,7 @@ impl DroppedFile {
         files.call(Op::Allocate { file, position: 0, size }).await?;
         let mut output = Output { file, buffer: AlignedBuffer::new(WRITE_SIZE.min(size as usize)), count: 0, position: 0 };
         for Source { path, ranges } in &self.sources {
-            let source = files.open(path, OpenMode::Read).await?;
-            let copied = output.append(files, source, ranges).await;
-            files.close(source).await?;
-            copied?;
+            files.with_file(path, OpenMode::Read, async |source| output.append(files, source, ranges).await).await?;
         }
         output.flush(files).await
     }

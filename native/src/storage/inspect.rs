@@ -112,10 +112,9 @@ impl Inspection<'_> {
         let what = path.display().to_string();
         let read = block_on(&mut *self.overlay.borrow_mut(), |files| async move {
             let buffer = AlignedBuffer::new(size as usize);
-            let file = files.open(&path, OpenMode::Read).await?;
-            let count = files.read(file, position.0, buffer.io_slice(0, size as usize)).await;
-            files.close(file).await?;
-            let bytes = buffer.bytes()[..count?].to_vec();
+            let read = async |file| files.read(file, position.0, buffer.io_slice(0, size as usize)).await;
+            let count = files.with_file(&path, OpenMode::Read, read).await?;
+            let bytes = buffer.bytes()[..count].to_vec();
             if bytes.len() == size as usize { Ok(bytes) } else { Err(IoError::UNEXPECTED_END) }
         });
         read.map_err(|error| OpenError::Io { what, error })
@@ -175,7 +174,7 @@ fn inspect_part<'io>(io: &'io mut dyn Io, data: &Path, part: Option<SegmentFilte
     lock_if_present(io, &paths)?;
     let mut inspector =
         Inspector { overlay: Overlay::new(io), paths, part, findings: Vec::new(), batches: Vec::new(), topics: None };
-    let survey = survey::survey(&mut inspector.overlay, &inspector.paths).map_err(io_error("scan the journals"))?;
+    let survey = survey::survey(&mut inspector.overlay, &inspector.paths).map_err(OpenError::io("scan the journals"))?;
     let catalog = inspector.read_catalog()?;
     let options = options(data, survey.shards, &catalog);
     match recover(&mut inspector.overlay, &options, &catalog) {
@@ -192,16 +191,12 @@ fn inspect_part<'io>(io: &'io mut dyn Io, data: &Path, part: Option<SegmentFilte
 
 /// Takes the directory's lock. A directory without a lock file has never been opened, and creating one would modify it.
 fn lock_if_present(io: &mut dyn Io, paths: &DataPaths) -> Result<(), OpenError> {
-    io.list(&paths.root).map_err(io_error(&paths.root.display().to_string()))?;
+    io.list(&paths.root).map_err(OpenError::io(&paths.root.display().to_string()))?;
     let lock = paths.lock();
-    if io.file_size(&lock).map_err(io_error("check for the lock file"))?.is_none() {
+    if io.file_size(&lock).map_err(OpenError::io("check for the lock file"))?.is_none() {
         return Ok(());
     }
-    match io.lock(&lock) {
-        Ok(()) => Ok(()),
-        Err(IoError::WOULD_BLOCK) => Err(OpenError::InUse),
-        Err(error) => Err(io_error("lock the data directory")(error)),
-    }
+    io.lock(&lock).map_err(OpenError::locking("lock the data directory"))
 }
 
 /// Recovery options for the same number of shards. Nothing is written, so journals need not be large and the nonce need not
@@ -217,10 +212,6 @@ fn options(data: &Path, shards: u32, catalog: &Catalog) -> OpenOptions {
         nonce: [0; 16],
         wall_ms: 0,
     }
-}
-
-fn io_error(what: &str) -> impl FnOnce(IoError) -> OpenError + '_ {
-    move |error| OpenError::Io { what: what.to_owned(), error }
 }
 
 struct Inspector<'io> {
@@ -249,7 +240,7 @@ impl Inspector<'_> {
             Err(error) => return Err(error),
         };
         self.findings.push(Finding::Corrupt { what });
-        let entries = absent_is_empty(self.overlay.list(&self.paths.topics())).map_err(io_error("list the topics"))?;
+        let entries = absent_is_empty(self.overlay.list(&self.paths.topics())).map_err(OpenError::io("list the topics"))?;
         let ids = entries.iter().filter_map(|entry| PartitionId::from_directory(&entry.name));
         Ok(Catalog { live: ids.map(|id| (id, LogConfig::default())).collect(), ..Catalog::default() })
     }
@@ -278,7 +269,7 @@ impl Inspector<'_> {
     /// Compares the segment files on disk with the log that recovery would produce.
     fn find_torn_tail(&mut self, partition: &Partition) -> Result<(), OpenError> {
         let directory = self.paths.partition(&partition.id());
-        let entries = self.overlay.below().list(&directory).map_err(io_error("list a partition directory"))?;
+        let entries = self.overlay.below().list(&directory).map_err(OpenError::io("list a partition directory"))?;
         for (name, size) in entries.iter().filter_map(|entry| Some((SegmentName::of_log(&entry.name)?, entry.size))) {
             let (segment, kept) = (name.base, partition.segments().iter().find(|kept| kept.name() == name).map(|kept| kept.size));
             // A file below the log start that is no longer part of the log was being deleted.
@@ -302,7 +293,7 @@ impl Inspector<'_> {
         let paths = self.paths.clone();
         let found = block_on(&mut self.overlay, |files| async move { log.read(&files, &paths).await });
         let found = found.map_err(|error| match error {
-            ReadError::Io(error) => io_error("read a segment")(error),
+            ReadError::Io(error) => OpenError::io("read a segment")(error),
             other => OpenError::Corrupt(format!("{other:?}")),
         })?;
         self.batches.extend(found.batches);

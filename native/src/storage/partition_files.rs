@@ -1,7 +1,7 @@
 //! Async file operations on partition directories and files: create, rename, truncate and delete.
 
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, DirEntry, FileId, IoError, IoResult, Op, OpenMode};
+use crate::io::{DirEntry, FileId, IoError, IoResult, Op, OpenMode, SharedSlice};
 use crate::storage::log::segment::{DataPaths, TOMBSTONE_SUFFIX};
 use crate::storage::types::PartitionId;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,8 @@ const GROUP_MAX: usize = 256;
 
 pub(super) async fn create_directories(files: &Files, directories: Vec<(PathBuf, Vec<u8>)>, topics: PathBuf) -> IoResult<()> {
     let results = files.all(directories.iter().map(|(path, _)| Op::MakeDir { path: path.clone() }).collect()).await;
-    for result in results {
-        if let Err(error) = result
-            && error != IoError::EXISTS
-        {
-            return Err(error);
-        }
+    if let Some(error) = results.into_iter().filter_map(Result::err).find(|error| *error != IoError::EXISTS) {
+        return Err(error);
     }
     for group in directories.chunks(GROUP_MAX) {
         create_identities(files, group).await?;
@@ -44,22 +40,14 @@ async fn create_identities(files: &Files, group: &[(PathBuf, Vec<u8>)]) -> IoRes
 }
 
 async fn write_identities(files: &Files, group: &[(PathBuf, Vec<u8>)], opened: &[FileId]) -> IoResult<()> {
-    let buffers: Vec<_> = group
-        .iter()
-        .map(|(_, bytes)| {
-            let mut buffer = AlignedBuffer::new(bytes.len());
-            buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
-            (buffer, bytes.len())
-        })
-        .collect();
-    let writes = opened.iter().zip(&buffers).map(|(file, (buffer, size))| Op::Write {
+    let writes = opened.iter().zip(group).map(|(file, (_, bytes))| Op::Write {
         file: *file,
         position: 0,
-        slices: vec![buffer.io_slice(0, *size)],
+        slices: vec![SharedSlice::copy_of(bytes)],
         is_durable: false,
     });
     let written = files.all_ok(writes.collect()).await?;
-    if written.iter().zip(&buffers).any(|(count, (_, size))| *count != *size as u64) {
+    if written.iter().zip(group).any(|(count, (_, bytes))| *count != bytes.len() as u64) {
         return Err(IoError::SHORT_WRITE);
     }
     Ok(())
@@ -159,13 +147,11 @@ pub(super) async fn unlink_and_truncate(
         files.remove_file(path).await?;
     }
     if let Some((path, size)) = truncation {
-        let file = files.open(&path, OpenMode::Write).await?;
-        let mut result = files.call(Op::SetSize { file, size }).await.map(drop);
-        if result.is_ok() && synced_directory.is_some() {
-            result = files.sync(file).await;
-        }
-        files.close(file).await?;
-        result?;
+        let truncate = async |file| {
+            files.call(Op::SetSize { file, size }).await?;
+            if synced_directory.is_some() { files.sync(file).await } else { Ok(()) }
+        };
+        files.with_file(&path, OpenMode::Write, truncate).await?;
     }
     match synced_directory {
         Some(directory) => files.sync_directory(&directory).await,

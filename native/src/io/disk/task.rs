@@ -278,11 +278,21 @@ impl Files {
         self.call(Op::Sync { file }).await.map(drop)
     }
 
-    pub async fn sync_path(&self, path: &Path, mode: OpenMode) -> IoResult<()> {
+    /// Opens a file for the duration of `work`, and closes it even if `work` fails. An error from closing takes precedence.
+    pub async fn with_file<T, E: From<IoError>>(
+        &self,
+        path: &Path,
+        mode: OpenMode,
+        work: impl AsyncFnOnce(FileId) -> Result<T, E>,
+    ) -> Result<T, E> {
         let file = self.open(path, mode).await?;
-        let synced = self.sync(file).await;
+        let result = work(file).await;
         self.close(file).await?;
-        synced
+        result
+    }
+
+    pub async fn sync_path(&self, path: &Path, mode: OpenMode) -> IoResult<()> {
+        self.with_file(path, mode, async |file| self.sync(file).await).await
     }
 
     pub async fn sync_directory(&self, path: &Path) -> IoResult<()> {
@@ -340,12 +350,8 @@ impl Files {
 
     /// Writes a small file in place and syncs it. The caller must sync the directory entry.
     pub async fn write_file(&self, path: &Path, bytes: &[u8]) -> IoResult<()> {
-        let mut buffer = AlignedBuffer::new(bytes.len());
-        buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
-        let file = self.open(path, OpenMode::Write).await?;
-        let written = self.write_durably(file, 0, &[buffer.io_slice(0, bytes.len())]).await;
-        self.close(file).await?;
-        written
+        let write = async |file| self.write_durably(file, 0, &[SharedSlice::copy_of(bytes)]).await;
+        self.with_file(path, OpenMode::Write, write).await
     }
 
     /// Reads a small file completely. Returns `None` if it does not exist.

@@ -5,7 +5,7 @@
 //! An import stays one `PendingAppend` that shrinks from the front. It waits at the front of its partition's queue and is
 //! rejected as a whole, so no other append comes between its batches. Only its last batch is acknowledged.
 
-use crate::io::{AlignedBuffer, SharedSlice};
+use crate::io::SharedSlice;
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
 use crate::storage::NO_REQUEST_ID;
@@ -37,7 +37,5 @@ fn ends_previous_epoch(state: &Partition) -> bool {
 
 fn empty_batch_at(offset: Offset) -> SharedSlice {
     let batch = BatchBuilder::new().base_offset(offset.signed()).with_last_offset_delta(0).finish();
-    let mut buffer = AlignedBuffer::new(batch.len());
-    buffer.bytes_mut()[..batch.len()].copy_from_slice(&batch);
-    buffer.io_slice(0, batch.len())
+    SharedSlice::copy_of(&batch)
 }

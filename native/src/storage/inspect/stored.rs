@@ -7,7 +7,7 @@ use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::storage::ReadError;
 use crate::storage::log::partition::Partition;
 use crate::storage::log::segment::{DataPaths, Segment, SegmentName};
-use crate::storage::segments::walk::{Chunk, is_batch_valid};
+use crate::storage::segments::walk::{Chunk, is_batch_valid, parse_ordered_header};
 use crate::storage::types::{BatchOffsets, FilePosition, Offset, PartitionId};
 
 /// The partition state that the scan needs.
@@ -34,10 +34,8 @@ impl StoredLog {
     pub async fn read(&self, files: &Files, paths: &DataPaths) -> Result<Batches, ReadError> {
         let mut found = Batches::default();
         for segment in &self.segments {
-            let file = files.open(&paths.log(&self.id, segment.name()), OpenMode::Read).await?;
-            let read = self.read_segment(files, file, segment, &mut found).await;
-            files.close(file).await?;
-            read?;
+            let read = async |file| self.read_segment(files, file, segment, &mut found).await;
+            files.with_file(&paths.log(&self.id, segment.name()), OpenMode::Read, read).await?;
         }
         Ok(found)
     }
@@ -83,9 +81,4 @@ impl StoredLog {
             is_control: header.attributes.is_control(),
         }
     }
-}
-
-fn parse_ordered_header(bytes: &[u8], offset: Offset) -> Option<BatchHeader> {
-    let header = BatchHeader::parse(bytes).ok()?;
-    (header.base() >= offset && header.last_offset_delta >= 0).then_some(header)
 }

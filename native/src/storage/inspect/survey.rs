@@ -75,10 +75,9 @@ async fn survey_journal(
     checkpoint: &Checkpoint,
 ) -> IoResult<(Torn, BTreeSet<PartitionId>)> {
     let Checkpoint { incarnation, position, number, .. } = *checkpoint;
-    let file = files.open(path, OpenMode::Direct).await?;
     let file_size = file_size / BLOCK_SIZE as u64 * BLOCK_SIZE as u64;
-    let start = ScanStart { file, file_size, incarnation, position, number, search_size };
-    let scanned = async {
+    let scan = async |file| {
+        let start = ScanStart { file, file_size, incarnation, position, number, search_size };
         let mut scanner = Scanner::new(files.clone(), start);
         let truncated = find_truncated(&mut scanner).await;
         let (end, number) = scanner.end();
@@ -88,9 +87,7 @@ async fn survey_journal(
         let torn = if after_end.is_some() { after_end } else { find_torn(files, &start, JOURNAL_START, number).await? };
         Ok((torn, truncated))
     };
-    let result = scanned.await;
-    files.close(file).await?;
-    result
+    files.with_file(path, OpenMode::Direct, scan).await
 }
 
 /// The partitions that the journal truncates or resets.

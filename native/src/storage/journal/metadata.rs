@@ -21,7 +21,7 @@ pub use frame::FORMAT;
 pub use records::{decode_records, encode_records};
 
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode, SharedSlice};
+use crate::io::{BLOCK_SIZE, FileId, IoError, IoResult, Op, OpenMode, SharedSlice};
 use crate::storage::reserve::{release_reserve, reserve_path};
 use frame::HeaderLookup;
 use std::path::{Path, PathBuf};
@@ -181,7 +181,7 @@ impl MetadataJournal {
         // frame, which was durable before the file was renamed.
         if recovered.last_start > 0 {
             let last_frame = &bytes[recovered.last_start as usize..recovered.end as usize];
-            files.write(journal.file(files).await?, recovered.last_start, &[copy_of(last_frame)]).await?;
+            files.write(journal.file(files).await?, recovered.last_start, &[SharedSlice::copy_of(last_frame)]).await?;
         }
         journal.make_durable(files, recovered.torn_size).await?;
         Ok((journal, recovered.records))
@@ -277,7 +277,8 @@ impl MetadataJournal {
         self.record_failure(reserved)?;
         let has_room = self.make_room(files, bytes.len() as u64).await;
         self.record_failure(has_room)?;
-        let written = async { files.write_durably(self.file(files).await?, self.end, &[copy_of(&bytes)]).await }.await;
+        let written =
+            async { files.write_durably(self.file(files).await?, self.end, &[SharedSlice::copy_of(&bytes)]).await }.await;
         self.record_failure(written)?;
         self.last_sequence += 1;
         self.end += bytes.len() as u64;
@@ -297,10 +298,7 @@ impl MetadataJournal {
         let replacement = match self.write_replacement(files, &bytes).await {
             Ok(replacement) => replacement,
             Err(error) if error.is_transient() => return Err(error),
-            Err(error) => {
-                self.failed = Some(error);
-                return Err(error);
-            }
+            Err(error) => return self.record_failure(Err(error)),
         };
         let replaced = self.replace(files, replacement).await;
         self.record_failure(replaced)?;
@@ -388,10 +386,4 @@ impl MetadataJournal {
         self.failed = result.err();
         result
     }
-}
-
-fn copy_of(bytes: &[u8]) -> SharedSlice {
-    let mut buffer = AlignedBuffer::new(bytes.len());
-    buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
-    buffer.io_slice(0, bytes.len())
 }

@@ -99,10 +99,8 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
         let located = async {
             let (point, index) = match search {
                 Some((path, segment, seek)) => {
-                    let file = files.open(&path, OpenMode::Read).await?;
-                    let found = find_point(&files, file, segment, seek, target).await;
-                    files.close(file).await?;
-                    found?
+                    let find = async |file| find_point(&files, file, segment, seek, target).await;
+                    files.with_file(&path, OpenMode::Read, find).await?
                 }
                 None => (TruncationPoint { offset: to, segment, position: FilePosition::START, max_timestamp: -1 }, None),
             };

@@ -80,8 +80,13 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    fn io(what: &str) -> impl FnOnce(IoError) -> Self + '_ {
+    pub(crate) fn io(what: &str) -> impl FnOnce(IoError) -> Self + '_ {
         move |error| Self::Io { what: what.to_owned(), error }
+    }
+
+    /// As `io`, for an attempt to lock the data directory.
+    pub(crate) fn locking(what: &str) -> impl FnOnce(IoError) -> Self + '_ {
+        move |error| if error == IoError::WOULD_BLOCK { Self::InUse } else { Self::io(what)(error) }
     }
 }
 
@@ -157,11 +162,7 @@ struct Recovery<'a> {
 /// changed in that case.
 pub fn recover(io: &mut dyn Io, options: &OpenOptions, catalog: &Catalog) -> Result<Recovered, OpenError> {
     let paths = DataPaths::new(&options.data);
-    match io.lock(&paths.lock()) {
-        Ok(()) => {}
-        Err(IoError::WOULD_BLOCK) => return Err(OpenError::InUse),
-        Err(error) => return Err(OpenError::Io { what: format!("lock {}", paths.lock().display()), error }),
-    }
+    io.lock(&paths.lock()).map_err(OpenError::locking(&format!("lock {}", paths.lock().display())))?;
     match attempt(io, options, catalog, &paths) {
         // Recovery can be repeated until its last step, so on a full disk release the reserve file and try again.
         Err(OpenError::Io { error, .. }) if error.is_no_space() && has_reserve(io, &paths)? => {

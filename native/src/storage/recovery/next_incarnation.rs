@@ -160,16 +160,14 @@ impl Recovery<'_> {
         let size = journal_size_min(batch_size_max(journal.size_max).min(*wanted)).max(JOURNAL_START + journal.step);
         let own_path = path.to_owned();
         let made = self.run_task("create a journal", |files| async move {
-            let file = files.open(&own_path, OpenMode::Direct).await?;
-            let made = match make_journal(&files, file, &identity, found, size).await {
+            let make = async |file| match make_journal(&files, file, &identity, found, size).await {
                 // The disk is full. Give back the partial extension, since other files need the remaining space.
                 Err(error) if is_in_use && error.is_no_space() => {
                     files.call(Op::SetSize { file, size: found }).await.map(|_| Some(found))
                 }
                 made => made,
             };
-            files.close(file).await?;
-            let size = made?;
+            let size = files.with_file(&own_path, OpenMode::Direct, make).await?;
             files.sync_directory(parent_of(&own_path)).await?;
             Ok(size)
         })?;
@@ -256,10 +254,7 @@ fn shard_of_journal(name: &str) -> Option<u32> {
 }
 
 async fn owner_at(files: &Files, path: &Path, identity: &[u8]) -> IoResult<Owner> {
-    let file = files.open(path, OpenMode::Direct).await?;
-    let owner = owner_of(files, file, identity).await;
-    files.close(file).await?;
-    owner
+    files.with_file(path, OpenMode::Direct, async |file| owner_of(files, file, identity).await).await
 }
 
 /// Renames a lost journal, unless it belongs to another data directory or shard, which may need it.

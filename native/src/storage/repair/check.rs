@@ -38,11 +38,9 @@ pub async fn verify(
         }
         Err(error) => return Err(error),
     }
-    let file = files.open(path, OpenMode::Direct).await?;
-    let mut reader = DirectReader::new(files, file, segment, size_max);
-    let found = verify_batches(&mut reader, from, &order, size_max).await;
-    files.close(file).await?;
-    found
+    let verify =
+        async |file| verify_batches(&mut DirectReader::new(files, file, segment, size_max), from, &order, size_max).await;
+    files.with_file(path, OpenMode::Direct, verify).await
 }
 
 async fn verify_batches(reader: &mut DirectReader<'_>, from: BatchStart, order: &BatchOrder, size_max: usize) -> IoResult<Found> {

@@ -34,10 +34,7 @@ pub async fn write(files: &Files, path: &Path, target: &Target, copies: &[u8]) -
         Err(error) if error == IoError::NOT_FOUND || error.is_unreadable() => return Ok(0),
         Err(error) => return Err(error),
     }
-    let file = files.open(path, OpenMode::Write).await?;
-    let written = write_to(files, file, target, copies).await;
-    files.close(file).await?;
-    written
+    files.with_file(path, OpenMode::Write, async |file| write_to(files, file, target, copies).await).await
 }
 
 async fn write_to(files: &Files, file: FileId, target: &Target, copies: &[u8]) -> IoResult<u64> {

@@ -3,7 +3,7 @@
 
 use super::walk::{self, SegmentFile, WalkStart};
 use crate::io::disk::task::Files;
-use crate::io::{FileId, IoResult, OpenMode, prefetch};
+use crate::io::{FileId, IoResult, OpenMode, SharedSlice, prefetch};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::{CHUNK_SIZE, INTERVAL_DEFAULT, OffsetIndex, ScanStart};
@@ -198,12 +198,7 @@ fn start_of(found: ScanStart, segment: SegmentFile) -> WalkStart {
 }
 
 async fn write_index(files: &Files, path: &Path, position: u64, bytes: Vec<u8>) -> IoResult<()> {
-    let mut buffer = crate::io::AlignedBuffer::new(bytes.len());
-    buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
-    let file = files.open(path, OpenMode::Write).await?;
-    let written = files.write(file, position, &[buffer.io_slice(0, bytes.len())]).await;
-    files.close(file).await?;
-    written
+    files.with_file(path, OpenMode::Write, async |file| files.write(file, position, &[SharedSlice::copy_of(&bytes)]).await).await
 }
 
 /// Rebuilds the index from the log, ignoring the index file.

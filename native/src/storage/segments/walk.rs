@@ -141,7 +141,7 @@ async fn is_gap_plausible(
 }
 
 /// Parses the header and checks that its offsets increase, since the batch's CRC does not cover them (rule 16).
-fn parse_ordered_header(bytes: &[u8], offset: Offset) -> Option<BatchHeader> {
+pub fn parse_ordered_header(bytes: &[u8], offset: Offset) -> Option<BatchHeader> {
     let header = BatchHeader::parse(bytes).ok()?;
     (header.base() >= offset && header.last_offset_delta >= 0).then_some(header)
 }

@@ -113,10 +113,9 @@ impl ProducerSpill {
         if self.position == 0 {
             files.remove_file(&path).await?;
         }
-        let (file, chunk) = (files.open(&path, OpenMode::Write).await?, self.chunk());
-        let written = files.write_durably(file, u64::from(self.position), &[chunk.io_slice(0, self.size() as usize)]).await;
-        files.close(file).await?;
-        written?;
+        let chunk = [self.chunk().io_slice(0, self.size() as usize)];
+        let write = async |file| files.write_durably(file, u64::from(self.position), &chunk).await;
+        files.with_file(&path, OpenMode::Write, write).await?;
         if self.position == 0 {
             files.sync_directory(directory).await?;
         }

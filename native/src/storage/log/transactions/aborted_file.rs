@@ -102,10 +102,8 @@ impl Spill {
             body.resize(PAGE_SIZE - ENVELOPE_SIZE, 0);
             page.copy_from_slice(&seal(MAGIC, VERSION, &body));
         }
-        let file = files.open(&directory.join(file_name(self.file.base)), OpenMode::Write).await?;
-        let written = files.write_durably(file, self.position, &[buffer.io_slice(0, size)]).await;
-        files.close(file).await?;
-        written?;
+        let write = async |file| files.write_durably(file, self.position, &[buffer.io_slice(0, size)]).await;
+        files.with_file(&directory.join(file_name(self.file.base)), OpenMode::Write, write).await?;
         if self.position == 0 {
             files.sync_directory(directory).await?;
         }
@@ -141,10 +139,9 @@ impl AbortedLookup {
     pub async fn run(&self, files: &Files, count_max: usize) -> IoResult<AbortedList> {
         let mut collector = Collector::new(self.from, self.until, self.marker_min, count_max);
         for summary in &self.files {
-            let file = files.open(&self.directory.join(file_name(summary.base)), OpenMode::Read).await?;
-            let wants_more = self.collect(files, file, summary, &mut collector).await;
-            files.close(file).await?;
-            if !wants_more? {
+            let collect = async |file| self.collect(files, file, summary, &mut collector).await;
+            let wants_more = files.with_file(&self.directory.join(file_name(summary.base)), OpenMode::Read, collect).await?;
+            if !wants_more {
                 return Ok(collector.finish());
             }
         }
