@@ -107,7 +107,7 @@ function metricsPage(): string {
     });
     return `## ${heading}\n\n| name | kind | labels | meaning |\n|---|---|---|---|\n${rows.join('')}`;
   });
-  return page('Metrics', 'the metric definitions of each subsystem', sections.join('\n'));
+  return page('Metrics', 'the definitions that metricSets lists in tools/generators.ts', sections.join('\n'));
 }
 
 function errorCodesPage(): string {

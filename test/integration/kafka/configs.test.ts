@@ -8,7 +8,7 @@ import {
   listConfigResources,
 } from '@millrace/protocol/kafka/schema/configs';
 import { createTopics } from '@millrace/protocol/kafka/schema/topics';
-import { longMax } from '@millrace/protocol/topic-config';
+import { longMax, topicConfigs } from '@millrace/protocol/topic-config';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
@@ -161,7 +161,7 @@ test('returns only the requested configs', async () => {
   await create('asked');
   const names = async (keys: readonly string[]) => (await describe('asked', { keys }))?.configs.map(({ name }) => name);
   expect(await names(['segment.ms', 'nothing', 'retention.ms'])).toEqual(['retention.ms', 'segment.ms']);
-  expect(await names([])).toHaveLength(45);
+  expect((await names([]))?.toSorted()).toEqual(Object.keys(topicConfigs).toSorted());
   expect(await names(['durability'])).toEqual(['durability']);
   const plain = await describe('asked', { keys: ['segment.ms'] });
   expect(plain?.configs).toMatchObject([{ synonyms: [], documentation: null }]);

@@ -36,7 +36,8 @@ test('defines the same topic configs as Kafka, plus those that Kafka lacks', () 
     'confluent.value.schema.validation',
     'mirror.link',
   ];
-  expect(Object.keys(definitions).sort()).toEqual([...kafkaConfigs.map(({ name }) => name), ...added].sort());
+  const advice = 'a config that Kafka lacks must be listed in `added` in this test';
+  expect(Object.keys(definitions).sort(), advice).toEqual([...kafkaConfigs.map(({ name }) => name), ...added].sort());
 });
 
 test.each(kafkaConfigs)('$name has Kafka’s type, default and synonym', ({ name, type, default: fallback, synonym }) => {
