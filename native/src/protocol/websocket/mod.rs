@@ -1,5 +1,6 @@
-//! Byte-level codecs for the Produce, Credit and Push messages of the WebSocket protocol, which let the fast path serve produce
-//! messages and push batches without waking JavaScript. All functions are pure.
+//! Byte-level codecs for the most frequent messages of the WebSocket protocol, so that Rust can handle them without waking
+//! JavaScript: produces, credit, pushed batches, pings (`ping.rs`), and a table's rows and heartbeats (`rows.rs`). All functions
+//! are pure.
 //!
 //! ```text
 //!   message ─► produce_message.rs ─► batches to append ─► replies.rs ─► frame
