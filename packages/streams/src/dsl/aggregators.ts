@@ -1,3 +1,6 @@
+// Turns the callbacks of the DSL's `count`, `reduce` and `aggregate` into one form, an `Aggregator`, so that the operators need
+// not tell the three apart. In that form, a null aggregate means that the key has none yet.
+
 import { checkSynchronous } from '../errors.js';
 import type { Aggregator } from '../operators/aggregate.js';
 

@@ -1,3 +1,8 @@
+// Builds the graph nodes behind the DSL's `groupByKey` and its windowed aggregations. stream.ts calls it with a `Flow`, the
+// untyped description of a stream. The code that handles the records is in ../operators.
+//
+// Stream time, which closes windows, is the highest event time that an operator has seen, not the time on the clock.
+
 import { checkInteger, TopologyError } from '../errors.js';
 import type { Operator } from '../graph/node.js';
 import { type Aggregator, withoutNulls } from '../operators/aggregate.js';

@@ -1,3 +1,13 @@
+// `TaskContext`, through which the operators of one task reach everything outside themselves: stores, output topics, timers and
+// the record in progress. `GraphTask` (task.ts) creates one for each task, and the host behind it is the runtime or the test
+// driver.
+//
+// It also separates two kinds of failure. One that a record causes, such as an exception in user code or a result that is too
+// large, goes to the topology's error policy, which stops, skips the record or writes it to a dead-letter topic. A failure of the
+// host or of a store always ends the task.
+//
+// A watermark is a time up to which windows may close, because an upstream step that reorders records has caught up with it.
+
 import type { ConsumerHeader } from '@millrace/client';
 import { timestampProblem } from '@millrace/protocol/produce-rules';
 import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost, TopicLimits } from '../contract.js';

@@ -1,3 +1,12 @@
+// Runs the operators of one task: one sub-topology (a connected part of the topology's graph) for one input partition. The
+// runtime and the test driver call it through the `Task` interface, whose methods contract.ts describes.
+//
+// The constructor creates the operators from last to first, because each needs the handlers of those after it. `process` then
+// passes a record through them synchronously. The exception is `mapAsync`, whose results continue in a later `poll` or `drain`.
+//
+// Stream time, which drives the timers of processors, is the highest event time that the task has processed. If the task has seen
+// time 900 while a `mapAsync` call that feeds a processor is still running for time 500, it does not advance beyond 499.
+
 import { type RecordPart, schemaIdHeaders } from '@millrace/client';
 import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
 import { checkTimestamp } from '../errors.js';

@@ -1,3 +1,6 @@
+// The processor API behind `Stream.process`: user code that keeps its own state, sets timers and forwards any number of records.
+// The first half has the public types. `runProcessor` adapts a processor to an operator of the topology's graph.
+
 import type { ConsumerHeader } from '@millrace/client';
 import { checkInteger, checkTimestamp, TopologyError } from '../errors.js';
 import type { OpenStore, TaskContext } from '../graph/context.js';

@@ -1,3 +1,10 @@
+// Answers interactive queries (`Application.query`), which read an application's state by key, key range or time range. Each kind
+// of store lays out its keys differently (store-layout.ts), so each gets its own `StoreQueries`, which reads one partition. The
+// runtime and the test driver combine the partitions with `mergeRows`.
+//
+// The keys of a windowed store start with a number that stands for a period of time, so one record key's windows are not
+// adjacent. A query therefore visits each distinct leading number, and reads a range under it.
+
 import type { ReadonlyStore, StoreKey, StoreQueries, StoreQuery, StoreRow } from '../contract.js';
 import type { KeyCodec } from '../serde.js';
 import { afterNumbers, afterPrefix, decodeNumber, numberSize, scan, sized } from './store-layout.js';
@@ -53,7 +60,10 @@ export function timeWindowQueries(sizeMs: number): (keys: KeyCodec) => StoreQuer
   });
 }
 
-/** Queries of sliding and session windows. Their slots hold the window's end as the time, and its start as the suffix. */
+/**
+ * Queries of sliding and session windows. Their store keys (see timeline.ts) have the window's end as `time`, and its start as
+ * `suffix`.
+ */
 export const timelineQueries = windowQueries({
   rangeOf: (prefix, key) => [prefix + sized(key), afterPrefix(prefix + sized(key))],
   parse: (storeKey) => {

@@ -1,3 +1,8 @@
+// The operator that aggregates a stream in session windows. With a gap of 10, records of one key at times 0 and 18 form two
+// sessions, [0, 0] and [18, 18]. A record at 9 that arrives while both are open merges them into [0, 18].
+//
+// Stream time is the highest event time seen so far (see `WindowClock`). The grace is the extra time for out-of-order records.
+
 import type { Operator } from '../graph/node.js';
 import { withoutNulls } from './aggregate.js';
 import { Counter } from './store-layout.js';

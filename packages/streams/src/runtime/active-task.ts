@@ -1,3 +1,13 @@
+// One task of a running application: one sub-topology (a connected part of the topology) for one partition number. It connects
+// the task's operators, which do no I/O, to its input queues, its local stores and the producer.
+//
+// It first restores its stores from their changelog topics. `TaskRunner` then calls `process` repeatedly, and commits with
+// `drain`, `flushOperators`, `flushStores` and `confirm`, in that order. After a failure, the task is closed and a new one starts
+// at the last commit.
+//
+// A watermarked topic is a repartition topic that feeds windows. They may close only up to its watermark, a time that all its
+// writers have reached. Watermarks are computed from the progress that each task reports with its commits (watermarks.ts).
+
 import type { Client, GroupOffset, ProducerRecord } from '@millrace/client';
 import type { DecodedRecord, GlobalStore, GlobalTableSpec, StoreSpec, Subtopology, Task, TaskHost } from '../contract.js';
 import { CachedStore } from '../state/cached-store.js';
@@ -130,8 +140,9 @@ export class ActiveTask {
   }
 
   /**
-   * A transaction usually times out before `maxPollIntervalMs`, which aborts a stuck call and starts it again. No single call
-   * would ever reach the limit, so these waits add up.
+   * Drains the task, and detects a `mapAsync` call that never finishes. Its transaction usually times out before
+   * `maxPollIntervalMs`, and the rollback aborts the call and starts it again, so no single call reaches that limit. The waits of
+   * rolled-back commits are therefore added up, and the limit applies to their sum.
    */
   async #drain(): Promise<void> {
     const startedAt = performance.now();
@@ -153,8 +164,8 @@ export class ActiveTask {
   }
 
   /**
-   * Writes the changelogs and the progress, and returns the offsets to commit. A task that wrote anything has some, so the group
-   * can fence it.
+   * Writes the changelogs and the progress, and returns the offsets to commit. A task that wrote anything returns its offsets
+   * even if they have not moved, so that the group rejects the commit if the task has a new owner.
    */
   flushStores(): readonly GroupOffset[] {
     const { partition } = this;

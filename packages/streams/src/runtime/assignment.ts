@@ -1,3 +1,10 @@
+// Connects an instance (one process of a streams application) to the consumer group that divides the input partitions among the
+// instances. `TaskRunner` owns it.
+//
+// A newly assigned partition stays paused until its task has restored its state and calls `open`. When the group revokes a
+// partition, the rebalance is held until the runner has committed, closed the task and called `releaseRevoked`. This is called
+// the handover.
+
 import type { ConsumerEvent, GroupConsumer, TopicPartition } from '@millrace/client';
 import { messageOf } from '@millrace/common/result';
 import { partitionKey } from '@millrace/protocol/ids';

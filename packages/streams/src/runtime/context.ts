@@ -1,3 +1,6 @@
+// What the parts of an instance (one process of a streams application) share, and the rule for which errors stop it. After an
+// error that is not fatal, the instance returns to its last commit and repeats the work.
+
 import {
   AuthenticationError,
   AuthorizationError,

@@ -1,3 +1,7 @@
+// The two ways in which `TaskRunner` can commit a cycle of work. `AtLeastOnce` writes with a plain producer, which the runner
+// flushes through `barrier`, and then commits the input offsets, so a crash in between repeats output. `ExactlyOnce` puts the
+// records and the offsets in one transaction, and needs no barrier.
+
 import type {
   BatchFailure,
   BatchMetadata,

@@ -1,3 +1,8 @@
+// Routes the interactive queries of `Application.query`. A store is partitioned among tasks, which run on several instances
+// (processes) of the application. A query for one key goes to the task of that key's partition. Any other goes to all tasks, and
+// their rows are merged. A task on another instance is found through the consumer group and asked over HTTP (query-server.ts).
+// While a task is moving or restoring, its part is retried until the timeout.
+
 import { setMaxListeners } from 'node:events';
 import { partitionForKey } from '@millrace/client';
 import { sleep } from '@millrace/common/async';
