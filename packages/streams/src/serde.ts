@@ -1,13 +1,13 @@
+import { json as clientJson, type Deserializer, type Prepare, type Serializer, text } from '@millrace/client';
+import { bufferOf } from '@millrace/common/bytes';
+import type { StoreKey } from './contract.js';
+
 // Serdes (pairs of a serializer and a deserializer) for the keys and values of topics and stores: the public `serdes`, and the
 // internal formats that combine them, such as tuples and windowed keys. `KeyCodec` converts keys to store keys, which are strings
 // with one character for each byte.
 //
 // A deserializer may have an asynchronous `prepare`, which loads what it needs, such as schemas, before it is called. A format
 // that contains other serdes must pass that call on to them.
-
-import { json as clientJson, type Deserializer, type Prepare, type Serializer, text } from '@millrace/client';
-import { bufferOf } from '@millrace/common/bytes';
-import type { StoreKey } from './contract.js';
 
 /** Converts keys or values to bytes and back. The client's `text` and `json` are serdes too. */
 export interface Serde<T> {

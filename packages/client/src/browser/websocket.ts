@@ -3,7 +3,13 @@ import { protocolsWith } from '@millrace/protocol/websocket';
 import { type CloseInfo, type Dial, refusal } from '../core/connection/transport.js';
 import { type BrowserSocket, page } from './page.js';
 
-/** The URLs at which a WebSocket has opened. A failure there is an outage, to which a crowd of pages must not add requests. */
+// The browser's implementation of `Dial` (../core/connection/transport.ts), which opens one WebSocket to a node's gateway. The
+// `hello` is the protocol's first message. It is sent with the upgrade request, among the subprotocols, to save a round trip.
+
+/**
+ * The URLs at which a WebSocket has opened before. A later failure there is an outage and not a wrong address, so `explain` is
+ * skipped: its extra request, made by every open page, would add load during the outage.
+ */
 const working = new Set<string>();
 
 export const dial: Dial = (url, events, hello) => {

@@ -4,6 +4,10 @@ import { whenDisconnectedFor } from './connection/disconnect-timeout.js';
 import type { Context } from './context.js';
 import { closedError, connectionLost, type MillraceError, timedOut } from './errors.js';
 
+// The graceful shutdown that request servers (`client.serve`) and queue workers (`client.queue`) share. Closing has two steps.
+// `wait` lets the running handlers end, and gives up at the caller's timeout, after too long without a connection, or when the
+// client closes. `finish` then allows a short time for the last commit or acknowledgements.
+
 export interface CloseOptions {
   /** How long to wait for running handlers. Their signals then abort, and other members repeat their work. */
   readonly timeoutMs?: number;

@@ -1,5 +1,9 @@
 import { randomFillSync } from 'node:crypto';
 
+// A faster way to send large messages, such as produce requests, from Node. A WebSocket client must XOR every payload with a
+// random four-byte key (masking). For messages of 64 KiB or more, websocket.ts builds the frame here and writes it straight to
+// the socket, bypassing the `ws` package.
+
 /** From this size on, a frame's length has eight bytes. */
 export const largeMessageSizeMin = 2 ** 16;
 

@@ -22,6 +22,12 @@ import {
   useSubscription,
 } from './subscription.js';
 
+// The React hook `useStream`, which gives a component a topic's most recent records as an array that stays up to date.
+//
+// `StreamSource` is the state behind one use of the hook. It opens an SDK stream, which first loads the history (the records that
+// already exist) and then follows the topic. It collects the records in arrival order, and sorts and trims them only when React
+// reads them, or when there are twice as many as the limit. subscription.ts ties it to the component's lifetime.
+
 export interface StreamOptions<Key, Value>
   extends Pick<ConsumerOptions<Key, Value>, 'filter' | 'from' | 'isolation' | 'keyDeserializer' | 'valueDeserializer'>,
     OnErrorOption,

@@ -2,6 +2,10 @@ import { useMemo, useState, useSyncExternalStore } from 'react';
 import type { Client, TableStatus } from '../core/index.js';
 import { useClient, useConnectionStatus } from './provider.js';
 
+// What the hooks `useTable`, `useKey` and `useStream` share: opening a source of data when a component mounts, rendering again
+// when it changes, and closing it on unmount. A hook's identity is the list of arguments, such as the topic, whose change
+// requires a new source.
+
 export interface SubscriptionOptions {
   /** While this is false, the hook reads nothing and its status is `loading`. Default: true. */
   readonly enabled?: boolean | undefined;

@@ -10,6 +10,10 @@ import {
   useSubscription,
 } from './subscription.js';
 
+// The React hooks `useTable` and `useKey`. They wrap the SDK's `Table`, a map of the latest value of each key of a topic, which
+// the node keeps up to date. The table changes in place, while React needs a new object to notice a change, so `TableSource`
+// copies it when a row has changed. subscription.ts ties it to the component's lifetime.
+
 export interface UseTableOptions<Key extends TableKey, Value>
   extends Omit<TableOptions<Key, Value>, 'signal'>,
     SubscriptionOptions {

@@ -10,6 +10,10 @@ import type { ValueOptions } from './formats/values.js';
 import { readFrame } from './framing.js';
 import type { SchemaDefinition, SchemaId } from './schema.js';
 
+// The deserializer for records in Confluent's wire format, in which each key or value names the ID of its schema in the registry.
+// Deserializers are synchronous, but fetching a schema is not. So a consumer first awaits `prepare` with a whole batch, which
+// fetches the schemas that are new to it, and then deserializes each record from that cache (decoders.ts).
+
 export interface DeserializerOptions extends ValueOptions {
   /**
    * The schema that the application was written for. Avro and Protobuf values are converted to it, and JSON values are validated
@@ -76,7 +80,8 @@ function createPrepare(api: RegistryApi, decoders: Decoders): Prepare {
       try {
         await decoders.load(id, signal);
       } catch (error) {
-        // If the topic's own subject is readable, the denied ID is a foreign one. Otherwise an ACL is missing.
+        // A denial has two causes. If the topic's own subject is readable, the record names a schema of another subject, and only
+        // that record should fail. Otherwise this client lacks an ACL, and the error is thrown.
         const isDenied = error instanceof RegistryError && error.status === 403;
         if (!isDenied || !(await hasSubject(api, `${topic}-${part}`, signal))) throw error;
       }

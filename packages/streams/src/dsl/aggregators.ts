@@ -1,8 +1,8 @@
-// Turns the callbacks of the DSL's `count`, `reduce` and `aggregate` into one form, an `Aggregator`, so that the operators need
-// not tell the three apart. In that form, a null aggregate means that the key has none yet.
-
 import { checkSynchronous } from '../errors.js';
 import type { Aggregator } from '../operators/aggregate.js';
+
+// Turns the callbacks of the DSL's `count`, `reduce` and `aggregate` into one form, an `Aggregator`, so that the operators need
+// not tell the three apart. In that form, a null aggregate means that the key has none yet.
 
 /** Combines an aggregate with a value, or with another aggregate. It may modify its first argument and return it. */
 export type Combine<Key, Value, Aggregate> = (aggregate: Aggregate, value: Value, key: Key) => Aggregate;

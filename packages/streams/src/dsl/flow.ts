@@ -1,10 +1,3 @@
-// The building blocks with which the DSL (stream.ts) adds nodes to a topology's graph. Nothing here processes records when it is
-// called: a node holds an `Operator`, a factory that is called later, once for each task.
-//
-// Every `Stream` and `Table` wraps a `Flow`, which points to an output of a node (a port). Most functions here take a flow, add a
-// node after it, and return the flow of the new node. A flow also remembers whether its key has changed, so that a repartition
-// topic is added only when an operator needs equal keys in one task.
-
 import type { SinkSpec } from '../contract.js';
 import { checkInteger } from '../errors.js';
 import { type Formats, type StoreDefinition, type TopicName, topicNameOf } from '../graph/definitions.js';
@@ -13,6 +6,13 @@ import type { Lookup, Operator, Port } from '../graph/node.js';
 import { materialize, storeLookup } from '../operators/aggregate.js';
 import { keyValueQueries } from '../operators/queries.js';
 import { type AnySerde, toBytes } from '../serde.js';
+
+// The building blocks with which the DSL (stream.ts) adds nodes to a topology's graph. Nothing here processes records when it is
+// called: a node holds an `Operator`, a factory that is called later, once for each task.
+//
+// Every `Stream` and `Table` wraps a `Flow`, which points to an output of a node (a port). Most functions here take a flow, add a
+// node after it, and return the flow of the new node. A flow also remembers whether its key has changed, so that a repartition
+// topic is added only when an operator needs equal keys in one task.
 
 /** The untyped part of a stream or table: where its records come from, and how they are serialized and partitioned. */
 export interface Flow extends Formats {

@@ -1,8 +1,3 @@
-// Builds the graph nodes behind the DSL's `groupByKey` and its windowed aggregations. stream.ts calls it with a `Flow`, the
-// untyped description of a stream. The code that handles the records is in ../operators.
-//
-// Stream time, which closes windows, is the highest event time that an operator has seen, not the time on the clock.
-
 import { checkInteger, TopologyError } from '../errors.js';
 import type { Operator } from '../graph/node.js';
 import { type Aggregator, withoutNulls } from '../operators/aggregate.js';
@@ -15,6 +10,11 @@ import { type AnySerde, windowedSerde } from '../serde.js';
 import { type Flow, named, partitionedByKey, type TableFlow } from './flow.js';
 import type { StoreOptions } from './options.js';
 import type { SessionWindows, TimeWindows } from './windows.js';
+
+// Builds the graph nodes behind the DSL's `groupByKey` and its windowed aggregations. stream.ts calls it with a `Flow`, the
+// untyped description of a stream. The code that handles the records is in ../operators.
+//
+// Stream time, which closes windows, is the highest event time that an operator has seen, not the time on the clock.
 
 export interface WindowOptions<Value> extends StoreOptions<Value> {
   /** `final` forwards each window once, when stream time closes it. Default: `updates`, one for every record. */

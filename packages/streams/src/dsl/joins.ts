@@ -1,9 +1,3 @@
-// Builds the graph nodes for each kind of join in the DSL: stream with stream, stream with table, stream with global table, and
-// table with table, by key or by foreign key. stream.ts calls it with `Flow`s, the untyped descriptions of streams and tables.
-//
-// Both sides of a match must be in the same task, unless one is a global table. So these functions add repartition topics where
-// needed, and record which topics must have equal partition counts. The code that handles the records is in ../operators.
-
 import { checkInteger, TopologyError } from '../errors.js';
 import type { GlobalDefinition } from '../graph/definitions.js';
 import type { Lookup } from '../graph/node.js';
@@ -13,6 +7,12 @@ import { lookupJoin, tableJoin } from '../operators/table-operators.js';
 import { erased, defaultValueSerde as json, tupleSerde } from '../serde.js';
 import { copartition, type Flow, named, partitionedByKey, repartition, type TableFlow, tableStep } from './flow.js';
 import type { StoreOptions } from './options.js';
+
+// Builds the graph nodes for each kind of join in the DSL: stream with stream, stream with table, stream with global table, and
+// table with table, by key or by foreign key. stream.ts calls it with `Flow`s, the untyped descriptions of streams and tables.
+//
+// Both sides of a match must be in the same task, unless one is a global table. So these functions add repartition topics where
+// needed, and record which topics must have equal partition counts. The code that handles the records is in ../operators.
 
 /** Which records of two streams match: those at most `withinMs` apart, or with the other record in a range around this one. */
 export type JoinWindow = ({ readonly withinMs: number } | { readonly beforeMs: number; readonly afterMs: number }) & {

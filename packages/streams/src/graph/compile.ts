@@ -1,11 +1,3 @@
-// Compiles the graph that the DSL has built into a `Plan` (contract.ts), which the runtime or the test driver runs.
-// `Topology.compile` calls it.
-//
-// The graph is split into sub-topologies: sets of nodes that share no edge and no store with the others, and so can run in
-// separate tasks. The plan also lists the repartition topics between them, the topics that need equal partition counts, and the
-// watermarked topics. Those are the repartition topics that feed windows. Such windows close only up to the topic's watermark, a
-// time that every task writing the topic has reached, so that a fast writer does not make a slow one's records late.
-
 import type { Prepare } from '@millrace/client';
 import { bufferOf } from '@millrace/common/bytes';
 import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology, WatermarkedTopic } from '../contract.js';
@@ -15,6 +7,14 @@ import { entryHeaderSize, type GlobalDefinition, type StoreDefinition, type Topi
 import type { Graph } from './graph.js';
 import type { Node } from './node.js';
 import { GraphTask } from './task.js';
+
+// Compiles the graph that the DSL has built into a `Plan` (contract.ts), which the runtime or the test driver runs.
+// `Topology.compile` calls it.
+//
+// The graph is split into sub-topologies: sets of nodes that share no edge and no store with the others, and so can run in
+// separate tasks. The plan also lists the repartition topics between them, the topics that need equal partition counts, and the
+// watermarked topics. Those are the repartition topics that feed windows. Such windows close only up to the topic's watermark, a
+// time that every task writing the topic has reached, so that a fast writer does not make a slow one's records late.
 
 export function compile(graph: Graph, applicationId: string): Plan {
   if (graph.nodes.length === 0 && graph.globals.length === 0)

@@ -1,3 +1,11 @@
+import type { ConsumerHeader } from '@millrace/client';
+import { timestampProblem } from '@millrace/protocol/produce-rules';
+import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost, TopicLimits } from '../contract.js';
+import { ProcessingError } from '../errors.js';
+import { copyOf, KeyCodec, sizeBound } from '../serde.js';
+import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
+import { type OutputRecord, payloadSize, payloadSizeMax, recordProblem, sizeProblem, unwritable } from './limits.js';
+
 // `TaskContext`, through which the operators of one task reach everything outside themselves: stores, output topics, timers and
 // the record in progress. `GraphTask` (task.ts) creates one for each task, and the host behind it is the runtime or the test
 // driver.
@@ -7,14 +15,6 @@
 // host or of a store always ends the task.
 //
 // A watermark is a time up to which windows may close, because an upstream step that reorders records has caught up with it.
-
-import type { ConsumerHeader } from '@millrace/client';
-import { timestampProblem } from '@millrace/protocol/produce-rules';
-import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost, TopicLimits } from '../contract.js';
-import { ProcessingError } from '../errors.js';
-import { copyOf, KeyCodec, sizeBound } from '../serde.js';
-import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
-import { type OutputRecord, payloadSize, payloadSizeMax, recordProblem, sizeProblem, unwritable } from './limits.js';
 
 const headerOf = (name: string, value: unknown) => ({
   name: `__streams.errors.${name}`,

@@ -1,10 +1,10 @@
-// The types of a topology's graph. The DSL adds a `Node` for each step, such as a filter or a join. When a task starts, it calls
-// each node's `Operator` with the handlers of the nodes downstream, and gets back the node's own `Handler`. Passing a record on
-// is then a plain function call.
-
 import type { SinkSpec, StoreEntry } from '../contract.js';
 import type { TaskContext } from './context.js';
 import type { GlobalDefinition, Source, StoreDefinition, TopicName } from './definitions.js';
+
+// The types of a topology's graph. The DSL adds a `Node` for each step, such as a filter or a join. When a task starts, it calls
+// each node's `Operator` with the handlers of the nodes downstream, and gets back the node's own `Handler`. Passing a record on
+// is then a plain function call.
 
 /**
  * Receives one record. For an update of a table, `value` is null if the key was deleted, and `old` is the previous value.

@@ -1,3 +1,10 @@
+import { type RecordPart, schemaIdHeaders } from '@millrace/client';
+import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
+import { checkTimestamp } from '../errors.js';
+import { type AsyncCalls, type Compiled, TaskContext } from './context.js';
+import { type Source, topicNameOf } from './definitions.js';
+import type { Handler, Node } from './node.js';
+
 // Runs the operators of one task: one sub-topology (a connected part of the topology's graph) for one input partition. The
 // runtime and the test driver call it through the `Task` interface, whose methods contract.ts describes.
 //
@@ -6,13 +13,6 @@
 //
 // Stream time, which drives the timers of processors, is the highest event time that the task has processed. If the task has seen
 // time 900 while a `mapAsync` call that feeds a processor is still running for time 500, it does not advance beyond 499.
-
-import { type RecordPart, schemaIdHeaders } from '@millrace/client';
-import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
-import { checkTimestamp } from '../errors.js';
-import { type AsyncCalls, type Compiled, TaskContext } from './context.js';
-import { type Source, topicNameOf } from './definitions.js';
-import type { Handler, Node } from './node.js';
 
 interface Entry {
   readonly name: string;

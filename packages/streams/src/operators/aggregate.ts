@@ -1,11 +1,11 @@
-// The operators that keep one value for each key in a store: the latest value (`materialize`), or an aggregate without windows.
-// Each forwards an update together with the value that it replaced, so that a later aggregation can subtract the old one. The DSL
-// adds them for `toTable`, `count`, `reduce` and `aggregate`.
-
 import type { Store, StoreKey } from '../contract.js';
 import type { TaskContext } from '../graph/context.js';
 import type { StoreDefinition } from '../graph/definitions.js';
 import type { Handler, Lookup, Operator } from '../graph/node.js';
+
+// The operators that keep one value for each key in a store: the latest value (`materialize`), or an aggregate without windows.
+// Each forwards an update together with the value that it replaced, so that a later aggregation can subtract the old one. The DSL
+// adds them for `toTable`, `count`, `reduce` and `aggregate`.
 
 /** Count, reduce and aggregate in one form. A null aggregate means that there is none yet. */
 export interface Aggregator {

@@ -1,10 +1,3 @@
-// The operator behind `Stream.mapAsync`, which lets user code wait, for example for an HTTP request, without blocking its task.
-//
-// Each record becomes a call. A call waits for the previous call with the same key, and then for one of `concurrency` slots. Its
-// result is kept until the task next polls, because a task may write output only when its runner calls it. Until the result has
-// been forwarded, the call keeps its input offset from being committed, and keeps windows downstream from closing past its
-// timestamp.
-
 import { setMaxListeners } from 'node:events';
 import type { ConsumerHeader } from '@millrace/client';
 import type { InputRecord, WatchedCall } from '../contract.js';
@@ -12,6 +5,13 @@ import { ProcessingError } from '../errors.js';
 import type { AsyncCalls, TaskContext } from '../graph/context.js';
 import type { Handler, Operator } from '../graph/node.js';
 import { type AnySerde, KeyCodec } from '../serde.js';
+
+// The operator behind `Stream.mapAsync`, which lets user code wait, for example for an HTTP request, without blocking its task.
+//
+// Each record becomes a call. A call waits for the previous call with the same key, and then for one of `concurrency` slots. Its
+// result is kept until the task next polls, because a task may write output only when its runner calls it. Until the result has
+// been forwarded, the call keeps its input offset from being committed, and keeps windows downstream from closing past its
+// timestamp.
 
 export interface AsyncMap {
   readonly name: string;

@@ -1,6 +1,3 @@
-// The processor API behind `Stream.process`: user code that keeps its own state, sets timers and forwards any number of records.
-// The first half has the public types. `runProcessor` adapts a processor to an operator of the topology's graph.
-
 import type { ConsumerHeader } from '@millrace/client';
 import { checkInteger, checkTimestamp, TopologyError } from '../errors.js';
 import type { OpenStore, TaskContext } from '../graph/context.js';
@@ -8,6 +5,9 @@ import type { StoreDefinition } from '../graph/definitions.js';
 import type { Handler, Operator } from '../graph/node.js';
 import { putOrDelete } from './aggregate.js';
 import { scan } from './store-layout.js';
+
+// The processor API behind `Stream.process`: user code that keeps its own state, sets timers and forwards any number of records.
+// The first half has the public types. `runProcessor` adapts a processor to an operator of the topology's graph.
 
 /** Identifies a store that `Topology.store` declared. */
 export class StateStore<Key, Value> {

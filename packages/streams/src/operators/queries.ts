@@ -1,14 +1,14 @@
+import type { ReadonlyStore, StoreKey, StoreQueries, StoreQuery, StoreRow } from '../contract.js';
+import type { KeyCodec } from '../serde.js';
+import { afterNumbers, afterPrefix, decodeNumber, numberSize, scan, sized } from './store-layout.js';
+import { parseTimelineKey, type Slot } from './timeline.js';
+
 // Answers interactive queries (`Application.query`), which read an application's state by key, key range or time range. Each kind
 // of store lays out its keys differently (store-layout.ts), so each gets its own `StoreQueries`, which reads one partition. The
 // runtime and the test driver combine the partitions with `mergeRows`.
 //
 // The keys of a windowed store start with a number that stands for a period of time, so one record key's windows are not
 // adjacent. A query therefore visits each distinct leading number, and reads a range under it.
-
-import type { ReadonlyStore, StoreKey, StoreQueries, StoreQuery, StoreRow } from '../contract.js';
-import type { KeyCodec } from '../serde.js';
-import { afterNumbers, afterPrefix, decodeNumber, numberSize, scan, sized } from './store-layout.js';
-import { parseTimelineKey, type Slot } from './timeline.js';
 
 type TimeRange = NonNullable<StoreRow['window']>;
 

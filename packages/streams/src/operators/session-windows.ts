@@ -1,14 +1,14 @@
-// The operator that aggregates a stream in session windows. With a gap of 10, records of one key at times 0 and 18 form two
-// sessions, [0, 0] and [18, 18]. A record at 9 that arrives while both are open merges them into [0, 18].
-//
-// Stream time is the highest event time seen so far (see `WindowClock`). The grace is the extra time for out-of-order records.
-
 import type { Operator } from '../graph/node.js';
 import { withoutNulls } from './aggregate.js';
 import { Counter } from './store-layout.js';
 import type { WindowedAggregation } from './time-windows.js';
 import { WindowClock } from './window-clock.js';
 import { WindowTimeline } from './window-timeline.js';
+
+// The operator that aggregates a stream in session windows. With a gap of 10, records of one key at times 0 and 18 form two
+// sessions, [0, 0] and [18, 18]. A record at 9 that arrives while both are open merges them into [0, 18].
+//
+// Stream time is the highest event time seen so far (see `WindowClock`). The grace is the extra time for out-of-order records.
 
 /**
  * A record joins every open session of its key that is at most `gapMs` away, which can merge two of them. A session closes

@@ -1,11 +1,11 @@
-// Encodes the keys of the stores behind windows and stream-stream joins. A store is an ordered map whose keys are byte strings,
-// so the layout decides what one range read can find. A timeline (timeline.ts) holds each record key's entries in time order,
-// grouped in segments of time that expire together. A few counters share the store, under keys that sort after the data.
-
 import type { ReadonlyStore, Store, StoreEntry, StoreKey } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import type { TaskContext } from '../graph/context.js';
 
+// Encodes the keys of the stores behind windows and stream-stream joins. A store is an ordered map whose keys are byte strings,
+// so the layout decides what one range read can find. A timeline (timeline.ts) holds each record key's entries in time order,
+// grouped in segments of time that expire together. A few counters share the store, under keys that sort after the data.
+//
 // The keys of stores that are organized by time. Numbers are 7 bytes, big-endian, so their first byte is below 0x20.
 //
 //   tumbling and hopping windows   start | key

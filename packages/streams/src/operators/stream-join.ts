@@ -1,10 +1,3 @@
-// The operator that joins two streams: records match if they have the same key and are close in event time.
-//
-// Each side keeps its recent records in a `Timeline`, a store ordered by key and time. A new record is stored on its own side,
-// and joined with each match on the other. With `beforeMs` 5 and `afterMs` 10, a left record at time 100 matches the right
-// records from 95 to 110. In a left or outer join, a record without a match waits in a `TimeIndex`. It is joined with null once
-// stream time, the highest event time seen, has passed the end of its window (110 here) plus `graceMs`.
-
 import type { StoreEntry } from '../contract.js';
 import type { TaskContext } from '../graph/context.js';
 import type { StoreDefinition } from '../graph/definitions.js';
@@ -13,6 +6,13 @@ import type { KeyCodec } from '../serde.js';
 import { Counter } from './store-layout.js';
 import { TimeIndex, Timeline } from './timeline.js';
 import { WindowClock } from './window-clock.js';
+
+// The operator that joins two streams: records match if they have the same key and are close in event time.
+//
+// Each side keeps its recent records in a `Timeline`, a store ordered by key and time. A new record is stored on its own side,
+// and joined with each match on the other. With `beforeMs` 5 and `afterMs` 10, a left record at time 100 matches the right
+// records from 95 to 110. In a left or outer join, a record without a match waits in a `TimeIndex`. It is joined with null once
+// stream time, the highest event time seen, has passed the end of its window (110 here) plus `graceMs`.
 
 export type JoinKind = 'inner' | 'left' | 'outer';
 export type Joiner = (left: unknown, right: unknown, key: unknown) => unknown;

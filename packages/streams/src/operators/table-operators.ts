@@ -1,12 +1,12 @@
-// The operators that derive something from a table without a store of their own: filter, map, regroup, joins by key, and
-// `coalesce`. A table flows through them as updates, each with a key's new value and its old one, where null means no row. A
-// `Lookup` reads a table's current row by key. The error policy is the topology's choice to stop, skip or dead-letter on an
-// error.
-
 import type { TaskContext } from '../graph/context.js';
 import type { Handler, Lookup, Operator } from '../graph/node.js';
 import { type AnySerde, KeyCodec } from '../serde.js';
 import type { Joiner, JoinKind } from './stream-join.js';
+
+// The operators that derive something from a table without a store of their own: filter, map, regroup, joins by key, and
+// `coalesce`. A table flows through them as updates, each with a key's new value and its old one, where null means no row. A
+// `Lookup` reads a table's current row by key. The error policy is the topology's choice to stop, skip or dead-letter on an
+// error.
 
 type RowMapper = (value: unknown, key: unknown) => unknown;
 

@@ -1,13 +1,13 @@
+import type { Store, StoreEntry, StoreKey } from '../contract.js';
+import type { TaskContext } from '../graph/context.js';
+import { Counter, decodeNumber, encodeNumber, indexPrefix, numberSize, scan, sized } from './store-layout.js';
+
 // Storage by key and time, for stream-stream joins, sliding windows and sessions. They need two things from an ordered store: to
 // read one key's entries in a range of time, and to delete the old entries of all keys.
 //
 // A `Timeline` gives both by cutting time into segments, and ordering its store keys by segment, record key and time. With
 // segments of 1000 ms, reading a key from 1500 to 2200 takes one range read in segment 1 and one in segment 2, and expiring what
 // is before 2200 deletes segments 0 and 1. A `TimeIndex` orders chosen entries by time alone, to find the next one that is due.
-
-import type { Store, StoreEntry, StoreKey } from '../contract.js';
-import type { TaskContext } from '../graph/context.js';
-import { Counter, decodeNumber, encodeNumber, indexPrefix, numberSize, scan, sized } from './store-layout.js';
 
 /** An entry's position in a timeline. `suffix` distinguishes entries with the same key and time. */
 export interface Slot {

@@ -1,11 +1,11 @@
+import type { Store } from '../contract.js';
+import type { HeldClock, TaskContext } from '../graph/context.js';
+import { Counter } from './store-layout.js';
+
 // Windows close by event time, but a repartition topic or a `mapAsync` reorders records: a fast upstream task can deliver time
 // 900 while a slow one is still at 500. Closing windows up to 900 would drop the slow task's records as late. So each such source
 // has a watermark, the time that all of it has reached (500 here), and every windowed operator asks a `WindowClock` how far to
 // close.
-
-import type { Store } from '../contract.js';
-import type { HeldClock, TaskContext } from '../graph/context.js';
-import { Counter } from './store-layout.js';
 
 /**
  * Decides how far an operator may close its windows: up to the highest timestamp that it has seen, but not beyond the watermark

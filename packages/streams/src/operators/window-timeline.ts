@@ -1,14 +1,14 @@
-// The window storage that sliding-windows.ts and session-windows.ts share. Windows are kept in a `Timeline`, a store ordered by
-// key and time, at a position (a slot) whose `time` is the window's end and whose `suffix` is its start. Each change is forwarded
-// at once, unless only final results are wanted. Then the open windows are also indexed by their end, and forwarded when they
-// close.
-
 import type { StoreEntry, StoreKey } from '../contract.js';
 import type { OpenStore, TaskContext } from '../graph/context.js';
 import type { Handler } from '../graph/node.js';
 import { Counter } from './store-layout.js';
 import type { WindowedAggregation } from './time-windows.js';
 import { type Slot, TimeIndex, Timeline } from './timeline.js';
+
+// The window storage that sliding-windows.ts and session-windows.ts share. Windows are kept in a `Timeline`, a store ordered by
+// key and time, at a position (a slot) whose `time` is the window's end and whose `suffix` is its start. Each change is forwarded
+// at once, unless only final results are wanted. Then the open windows are also indexed by their end, and forwarded when they
+// close.
 
 export interface StoredWindow extends StoreEntry {
   readonly start: number;

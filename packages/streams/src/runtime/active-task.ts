@@ -1,13 +1,3 @@
-// One task of a running application: one sub-topology (a connected part of the topology) for one partition number. It connects
-// the task's operators, which do no I/O, to its input queues, its local stores and the producer.
-//
-// It first restores its stores from their changelog topics. `TaskRunner` then calls `process` repeatedly, and commits with
-// `drain`, `flushOperators`, `flushStores` and `confirm`, in that order. After a failure, the task is closed and a new one starts
-// at the last commit.
-//
-// A watermarked topic is a repartition topic that feeds windows. They may close only up to its watermark, a time that all its
-// writers have reached. Watermarks are computed from the progress that each task reports with its commits (watermarks.ts).
-
 import type { Client, GroupOffset, ProducerRecord } from '@millrace/client';
 import type { DecodedRecord, GlobalStore, GlobalTableSpec, StoreSpec, Subtopology, Task, TaskHost } from '../contract.js';
 import { CachedStore } from '../state/cached-store.js';
@@ -17,6 +7,16 @@ import type { InputQueue } from './input-queue.js';
 import type { TaskStatus } from './metrics.js';
 import { changelogsOf, checkpointRenewalMs, Restorer, taskIdOf } from './restorer.js';
 import { PartitionWatermark, type Progress } from './watermarks.js';
+
+// One task of a running application: one sub-topology (a connected part of the topology) for one partition number. It connects
+// the task's operators, which do no I/O, to its input queues, its local stores and the producer.
+//
+// It first restores its stores from their changelog topics. `TaskRunner` then calls `process` repeatedly, and commits with
+// `drain`, `flushOperators`, `flushStores` and `confirm`, in that order. After a failure, the task is closed and a new one starts
+// at the last commit.
+//
+// A watermarked topic is a repartition topic that feeds windows. They may close only up to its watermark, a time that all its
+// writers have reached. Watermarks are computed from the progress that each task reports with its commits (watermarks.ts).
 
 export interface ActiveTaskHost {
   readonly context: Context;

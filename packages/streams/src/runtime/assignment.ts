@@ -1,10 +1,3 @@
-// Connects an instance (one process of a streams application) to the consumer group that divides the input partitions among the
-// instances. `TaskRunner` owns it.
-//
-// A newly assigned partition stays paused until its task has restored its state and calls `open`. When the group revokes a
-// partition, the rebalance is held until the runner has committed, closed the task and called `releaseRevoked`. This is called
-// the handover.
-
 import type { ConsumerEvent, GroupConsumer, TopicPartition } from '@millrace/client';
 import { messageOf } from '@millrace/common/result';
 import { partitionKey } from '@millrace/protocol/ids';
@@ -12,6 +5,13 @@ import { TopologyError } from '../errors.js';
 import { type Context, isFatal, warn } from './context.js';
 import { InputQueue } from './input-queue.js';
 import { watchedPrepareOnly } from './stuck-calls.js';
+
+// Connects an instance (one process of a streams application) to the consumer group that divides the input partitions among the
+// instances. `TaskRunner` owns it.
+//
+// A newly assigned partition stays paused until its task has restored its state and calls `open`. When the group revokes a
+// partition, the rebalance is held until the runner has committed, closed the task and called `releaseRevoked`. This is called
+// the handover.
 
 /** An input partition, from its assignment to this instance until it is revoked or lost. */
 export interface Input extends TopicPartition {

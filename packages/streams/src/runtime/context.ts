@@ -1,6 +1,3 @@
-// What the parts of an instance (one process of a streams application) share, and the rule for which errors stop it. After an
-// error that is not fatal, the instance returns to its last commit and repeats the work.
-
 import {
   AuthenticationError,
   AuthorizationError,
@@ -19,6 +16,9 @@ import type { Metrics } from './metrics.js';
 import type { Settings } from './options.js';
 import type { StuckCalls } from './stuck-calls.js';
 import type { Topics } from './topics.js';
+
+// What the parts of an instance (one process of a streams application) share, and the rule for which errors stop it. After an
+// error that is not fatal, the instance returns to its last commit and repeats the work.
 
 /** What all parts of an instance share. */
 export interface Context {

@@ -1,11 +1,11 @@
-// A global table is a topic of which every instance of the application keeps a full local copy, so that any task can look up any
-// key. Each has a `Restorer`, which reads all its partitions into a local database and then keeps following them.
-
 import { setMaxListeners } from 'node:events';
 import type { GlobalStore, GlobalTableSpec } from '../contract.js';
 import { storeKeyOf } from '../state/table.js';
 import type { Context } from './context.js';
 import { Restorer } from './restorer.js';
+
+// A global table is a topic of which every instance of the application keeps a full local copy, so that any task can look up any
+// key. Each has a `Restorer`, which reads all its partitions into a local database and then keeps following them.
 
 const intervalMs = 200;
 

@@ -1,7 +1,3 @@
-// The two ways in which `TaskRunner` can commit a cycle of work. `AtLeastOnce` writes with a plain producer, which the runner
-// flushes through `barrier`, and then commits the input offsets, so a crash in between repeats output. `ExactlyOnce` puts the
-// records and the offsets in one transaction, and needs no barrier.
-
 import type {
   BatchFailure,
   BatchMetadata,
@@ -13,6 +9,10 @@ import type {
 } from '@millrace/client';
 import type { Context } from './context.js';
 import type { Topics } from './topics.js';
+
+// The two ways in which `TaskRunner` can commit a cycle of work. `AtLeastOnce` writes with a plain producer, which the runner
+// flushes through `barrier`, and then commits the input offsets, so a crash in between repeats output. `ExactlyOnce` puts the
+// records and the offsets in one transaction, and needs no barrier.
 
 export interface Output {
   write(record: ProducerRecord): unknown;

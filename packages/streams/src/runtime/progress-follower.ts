@@ -1,9 +1,3 @@
-// Does the I/O for watermarks. A watermark is the event time up to which the windows after a repartition topic may close, because
-// every task that writes the topic has got that far. watermarks.ts computes it, and explains why it is safe.
-//
-// Tasks report how far they are in a compacted progress topic. Each instance follows that topic, checks it every 100 ms, looks up
-// end offsets if a report has changed, and tells its own tasks which watermark applies from which offset.
-
 import { json, type Table } from '@millrace/client';
 import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
@@ -13,6 +7,12 @@ import type { ActiveTask } from './active-task.js';
 import { type Context, isFatal, warn } from './context.js';
 import { taskIdOf } from './restorer.js';
 import { type EndOffsets, type Progress, WatermarkTracker } from './watermarks.js';
+
+// Does the I/O for watermarks. A watermark is the event time up to which the windows after a repartition topic may close, because
+// every task that writes the topic has got that far. watermarks.ts computes it, and explains why it is safe.
+//
+// Tasks report how far they are in a compacted progress topic. Each instance follows that topic, checks it every 100 ms, looks up
+// end offsets if a report has changed, and tells its own tasks which watermark applies from which offset.
 
 const intervalMs = 100;
 const retryMs = 1000;

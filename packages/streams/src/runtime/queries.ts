@@ -1,8 +1,3 @@
-// Routes the interactive queries of `Application.query`. A store is partitioned among tasks, which run on several instances
-// (processes) of the application. A query for one key goes to the task of that key's partition. Any other goes to all tasks, and
-// their rows are merged. A task on another instance is found through the consumer group and asked over HTTP (query-server.ts).
-// While a task is moving or restoring, its part is retried until the timeout.
-
 import { setMaxListeners } from 'node:events';
 import { partitionForKey } from '@millrace/client';
 import { sleep } from '@millrace/common/async';
@@ -15,6 +10,11 @@ import { type Instance, instancesOf } from './instances.js';
 import { sendQuery } from './query-server.js';
 import { taskIdOf } from './restorer.js';
 import type { TaskRunner } from './task-runner.js';
+
+// Routes the interactive queries of `Application.query`. A store is partitioned among tasks, which run on several instances
+// (processes) of the application. A query for one key goes to the task of that key's partition. Any other goes to all tasks, and
+// their rows are merged. A task on another instance is found through the consumer group and asked over HTTP (query-server.ts).
+// While a task is moving or restoring, its part is retried until the timeout.
 
 /** A query is invalid, or a task that it needs was not running anywhere in time. */
 export class QueryError extends Error {

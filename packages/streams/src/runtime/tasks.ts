@@ -1,15 +1,15 @@
-// Creates and closes the tasks of an instance (one process of a streams application) as its partitions change. An active task
-// processes records. A standby task only follows the changelogs of a task that runs elsewhere, so that it can take over quickly.
-//
-// The stores of all active tasks share the memory that the option `cacheSize` allows. After a commit, if they use more than 80%
-// of it, they shrink to 50%. The rest is room for the changes until the next commit.
-
 import type { Subtopology } from '../contract.js';
 import { ActiveTask, type ActiveTaskHost } from './active-task.js';
 import type { Input } from './assignment.js';
 import { AssignmentChangedError } from './context.js';
 import type { TaskStatus } from './metrics.js';
 import { changelogsOf, Restorer, taskIdOf } from './restorer.js';
+
+// Creates and closes the tasks of an instance (one process of a streams application) as its partitions change. An active task
+// processes records. A standby task only follows the changelogs of a task that runs elsewhere, so that it can take over quickly.
+//
+// The stores of all active tasks share the memory that the option `cacheSize` allows. After a commit, if they use more than 80%
+// of it, they shrink to 50%. The rest is room for the changes until the next commit.
 
 const standbyIntervalMs = 500;
 

@@ -1,10 +1,3 @@
-// Creates and checks the topics of a streams application, when an instance starts and after a failure. It works out the partition
-// counts of the internal topics (repartition topics, changelogs, and the topic in which tasks report their progress), and creates
-// those and the output topics if they are missing.
-//
-// It also reads each topic's limits, such as its largest batch, so that a task can reject a bad record before the broker rejects
-// a whole batch. If the broker still does, the limits are tightened for a while (rejections.ts).
-
 import { isDeepStrictEqual } from 'node:util';
 import type { Admin, BatchFailure, Client, TopicDetails } from '@millrace/client';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
@@ -12,6 +5,13 @@ import type { Plan, Subtopology, TopicLimits } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import type { Settings } from './options.js';
 import { Rejections } from './rejections.js';
+
+// Creates and checks the topics of a streams application, when an instance starts and after a failure. It works out the partition
+// counts of the internal topics (repartition topics, changelogs, and the topic in which tasks report their progress), and creates
+// those and the output topics if they are missing.
+//
+// It also reads each topic's limits, such as its largest batch, so that a task can reject a bad record before the broker rejects
+// a whole batch. If the broker still does, the limits are tightened for a while (rejections.ts).
 
 const unlimited = String(2n ** 63n - 1n);
 /**

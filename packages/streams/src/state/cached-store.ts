@@ -1,10 +1,10 @@
-// The state store that a running task's operators read and write. Its data is in three places: this cache of decoded objects, a
-// `Table` of bytes in LMDB on the local disk, and the changelog topic, which is the durable copy. Writes go to the cache, and
-// `flush` passes them on to the other two at each commit. `Tasks.balanceCache` decides how much memory each store may keep.
-
 import type { Store, StoreEntry, StoreKey, StoreSpec } from '../contract.js';
 import { SortedMap } from '../sorted-map.js';
 import type { Table } from './table.js';
+
+// The state store that a running task's operators read and write. Its data is in three places: this cache of decoded objects, a
+// `Table` of bytes in LMDB on the local disk, and the changelog topic, which is the durable copy. Writes go to the cache, and
+// `flush` passes them on to the other two at each commit. `Tasks.balanceCache` decides how much memory each store may keep.
 
 interface Cached {
   readonly key: StoreKey;

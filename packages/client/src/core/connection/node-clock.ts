@@ -1,3 +1,9 @@
+// A client's estimate of its node's clock, for deadlines and for measuring how late a message is. `Connection` creates one for
+// each WebSocket (a session), and gives it the node's time from the messages that carry one.
+//
+// Say a message stamped 5000 by the node arrives at local time 120, and one stamped 6000 arrives at 1420. The offsets are -4880
+// and -4580, and the lower one is kept. The second message then maps to local time 1120, so it was delayed by 300 ms.
+
 /**
  * Converts a node's timestamps to the local monotonic clock, so that neither wall clock needs to be right. The fastest message so
  * far counts as not delayed, so a delay leaves out the link's own latency. Each session starts a new estimate.

@@ -2,6 +2,9 @@ import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/gene
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { fromTopicError, ProtocolError, topicDenialCode } from '../errors.js';
 
+// Matches responses to requests for `Connection` (connection.ts). Many requests share one WebSocket, and their responses come in
+// any order, so each carries a request id. The functions at the end turn a response into its result or into a typed error.
+
 /** Settles a request with its response, or with the reason why none will arrive. */
 type PendingRequest = (outcome: ServerMessage | Error) => void;
 

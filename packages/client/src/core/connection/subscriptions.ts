@@ -2,6 +2,10 @@ import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Connection } from './connection.js';
 
+// Consumers do not poll. They subscribe to a topic, and the node sends pushes (messages with record batches of one partition) and
+// events (such as a truncation) unasked. This file gives out the subscription ids, and passes each such message to the reader
+// that subscribed, a `TopicReader` (../consumer/topic-reader.ts).
+
 /** Receives the messages of one subscription. */
 export interface Subscriber {
   handlePush(push: Push): void;

@@ -5,6 +5,10 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { timerMsMax } from '../arguments.js';
 import type { CredentialSource } from './credentials.js';
 
+// Keeps a connection logged in when its login uses a JWT that expires. `Connection` creates a `TokenRefresh` for each WebSocket
+// if the application gave a function that provides tokens. The new token is sent on the open connection. With a token that lasts
+// 10 minutes, that happens after 6, and if it fails, again after 60% of the remaining 4.
+
 export interface TokenRefreshPorts {
   readonly clock: Clock;
   readonly source: CredentialSource;

@@ -5,6 +5,14 @@ import type { PartitionReader } from './partition-reader.js';
 import type { Position } from './positions.js';
 import type { Sampler } from './sampler.js';
 
+// The queue between the network and a consumer's loop. Each topic's `TopicReader` puts in what the node sends, and `BatchSource`
+// takes it out in order as the application asks for records.
+//
+// A push is a message with record batches of one partition. The node sends pushes only while it has credit, a number of bytes
+// that the reader grants again once a push has been read. Events and failures wait in the same queue, so that the application
+// sees them after the records that preceded them. Their `onReached` is called when their turn comes, and returns false if they no
+// longer apply, for example after a seek.
+
 export const defaultMaxBufferedBytes = 4 * 1024 * 1024;
 
 /** The reader that queued an item. It is notified when pushed bytes have been consumed. */

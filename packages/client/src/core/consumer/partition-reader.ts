@@ -2,6 +2,10 @@ import type { ReadEpoch } from '@millrace/protocol/offset';
 import { type ConsumerStart, isPosition, type Position } from './positions.js';
 import type { Sampler } from './sampler.js';
 
+// A consumer subscribes to a topic, and the node sends it pushes (messages with record batches), which wait in a buffer until the
+// application reads them. So a partition has two positions: records may be received up to offset 500 and delivered up to 420. A
+// reconnect resumes at 500, and the application's position is 420. `TopicReader` (topic-reader.ts) owns these objects.
+
 /** A consumer's state for one partition: how far records have been received, and how far they have been delivered. */
 export class PartitionReader {
   readonly topic: string;

@@ -6,6 +6,11 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { aCount, aNumber, checkArgument, checkOptions, isPlainObject, required, rule, type Shape } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
 
+// The ways to name a place in a partition, with their checks and encodings. A start position, such as `'end'` or a time, is what
+// the application asks for, and the node resolves it to an offset. A `Position` is exact. Its topic id and leader epoch let the
+// node detect that the topic was recreated or the log truncated since. A resume token is a string with all of a consumer's
+// positions, from which a later consumer can continue.
+
 /** Where to start reading. `time` selects the first record whose timestamp is at or after that time. */
 export type StartPosition = 'beginning' | 'end' | { readonly offset: number } | { readonly time: Date | number };
 

@@ -8,6 +8,11 @@ import type { InboxItem } from './inbox.js';
 import type { PartitionReader } from './partition-reader.js';
 import type { Position } from './positions.js';
 
+// Decodes a push, which is a message that the node sends to a subscribed consumer, with stored record batches of one partition.
+// `BatchSource` (batch-source.ts) creates a `PushReader` for each push that it takes from its queue. Each batch is checked,
+// decompressed, and cut to the offsets that the application has not had yet. Credit is the number of bytes that the node may
+// still push.
+
 /** A stored batch with at least one record in the requested range. */
 export interface DecodedBatch {
   readonly partition: PartitionReader;

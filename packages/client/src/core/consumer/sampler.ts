@@ -1,6 +1,12 @@
 import { absent } from '@millrace/protocol/records/scan';
 import type { StoredRecords } from './batch.js';
 
+// The client's share of the consumer option `sampleMs`, which thins out a partition's history (the records that existed when
+// reading started), for example to draw a chart. With `sampleMs: 1000`, of one key's records at times 100, 700 and 1200, those at
+// 100 and 1200 are delivered. Later, live records are all delivered.
+//
+// `TopicReader` keeps a sampler for each partition, and `PushReader` calls `thin` for each batch that the node has sent (pushed).
+
 /** At about this many bytes, a sampler forgets its older half. A late record of a forgotten interval is then delivered too. */
 const sizeMax = 32 << 20;
 const entryOverhead = 64;

@@ -1,3 +1,10 @@
+// Flow control for a consumer that reads one topic from several nodes (split-subscription.ts). A node sends records only while it
+// has credit, a number of bytes that the consumer grants. The consumer's window is the most that it lets be outstanding or
+// unread.
+//
+// With a window of 4 MiB and two nodes, each gets 1 MiB and the pool keeps 2 MiB. Once a node has used a quarter of its 1 MiB,
+// the pool tops it up, so a busy node can go on while an idle one sits on its share.
+
 /**
  * Divides one subscription's credit among its parts, which are subscriptions on different connections.
  *

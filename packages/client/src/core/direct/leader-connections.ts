@@ -4,6 +4,10 @@ import type { ConnectionRuntime } from '../connection/dialer.js';
 import { connectionLost } from '../errors.js';
 import type { Observer } from '../observer.js';
 
+// The extra connections of a `DirectConnection` (direct-connection.ts). A client's own connection can reach every partition,
+// because its node forwards requests. These connections go straight to the partitions' leaders, to save that hop. One that fails
+// is closed, and is opened again only when it is next wanted, after a backoff.
+
 export interface LeaderConnectionsListener {
   /** Called when an attempt starts, before any message can arrive. */
   onCreated(connection: Connection): void;

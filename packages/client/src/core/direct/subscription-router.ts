@@ -4,6 +4,12 @@ import type { Credit, Push, SubscribeResponse, SubscriptionEvent } from '@millra
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { type Channel, SplitSubscription, type Subscribe, type Subscriber, splitRequest } from './split-subscription.js';
 
+// Lets a consumer read each partition straight from its leader, although it knows only one connection. `DirectConnection` passes
+// the consumer's subscribe, unsubscribe and credit (flow control) messages here. The router splits each subscription into parts,
+// one for each connection (split-subscription.ts), and passes the parts' pushes (messages with records) back.
+//
+// A tagged push carries its subscription's id. An untagged one has the id 0, and is routed by its topic id.
+
 export interface RouterPorts extends Pick<Subscriber, 'onPush' | 'onEvent'> {
   readonly clock: Clock;
   /** The client's own connection, whose node serves every partition. */
@@ -67,7 +73,7 @@ export class SubscriptionRouter {
     };
     const isWhole = (parts: ReadonlyMap<Channel, Subscribe>) => parts.size === 1 && parts.has(own);
     const parts = splitRequest(request, own, (partition) => channelFor(topic, partition));
-    // Whatever went wrong with the parts, the consumer sees only what its own node makes of the whole request.
+    // If any part fails, the whole request is repeated on the client's own connection. The consumer sees only that result.
     return isWhole(parts) ? start(parts, 0) : start(parts, 0).catch(() => start(new Map([[own, request]]), fallbackMs));
   }
 

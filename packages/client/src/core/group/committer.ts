@@ -4,6 +4,10 @@ import { commitFailed, toMillraceError } from '../errors.js';
 import type { Member } from './member.js';
 import type { Commit, OwnedPartition } from './owned-partition.js';
 
+// Commits offsets for one member of a consumer group. `Ownership` (ownership.ts) creates it, and both automatic and manual
+// commits go through it. Say a commit of offset 10 is in flight, and 20 and then 30 are requested for the same partition. One
+// further request follows, with 30, and both callers get its result.
+
 /** Sends a member's commits one at a time, because they could overtake each other. Those that wait are merged into one. */
 export class Committer {
   readonly #context: Context;

@@ -9,6 +9,14 @@ import { Lanes } from './lanes.js';
 import type { OwnedPartition, Work } from './owned-partition.js';
 import { Yielder } from './yielder.js';
 
+// Tells a group consumer which records the application has finished, so that a commit never passes an unfinished one. Each
+// delivered record or batch is a piece of `Work` on its partition (owned-partition.ts). In a `for await` loop, it is finished
+// when the loop asks for the next one. With `consumer.run`, it is finished when its handler resolves, and `Lanes` runs the
+// handlers of different keys concurrently.
+//
+// The lease is the time for which the member can be sure that the group has not expired it. It is checked before work starts. A
+// handover is the release of a partition in a rebalance.
+
 export interface DeliveriesHost {
   readonly context: Context;
   readonly stuckHandlers: StuckHandlers<Work, MillraceError>;

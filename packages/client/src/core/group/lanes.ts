@@ -1,3 +1,7 @@
+// Schedules the handlers of a group consumer's `run({ concurrency })`. Say the concurrency is 2, and records arrive with the keys
+// a, a, b and c. The first a starts, the second waits in a's lane, and b starts. Both lanes are now taken, so c is not read until
+// one is empty. deliveries.ts adds the tasks.
+
 /** A record's handler, with what must happen if it is not run. */
 export interface Task {
   /** Bytes of the record. */
@@ -7,7 +11,7 @@ export interface Task {
   cancel(): void;
 }
 
-/** Also bounds the records that a handover may have to finish before it can commit. */
+/** The most tasks that may be queued or running. It also bounds the work that a rebalance may have to wait for. */
 const tasksCountMax = 1_000;
 
 /**

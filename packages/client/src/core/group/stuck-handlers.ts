@@ -4,6 +4,9 @@ import { type MillraceError, type RawRecord, RecordError, toMillraceError } from
 import type { GroupSettings } from './options.js';
 import type { Work } from './owned-partition.js';
 
+// The errors that report a record whose processing has exceeded `maxPollIntervalMs`. Group consumers and queue workers use them.
+// The timing itself is done by `StuckHandlers`, which calls these functions through its `errorOf` option.
+
 export function overdueError(record: RawRecord, problem: string): RecordError {
   const hint = 'give slow calls a timeout, or raise maxPollIntervalMs';
   return new RecordError('max-poll-interval-exceeded', record, problem, { retriable: true, hint });

@@ -3,6 +3,9 @@ import type { ProduceResult } from '@millrace/protocol/proto/generated/messages'
 import type { TopicPartition } from '../consumer/batch.js';
 import { fromTopicError, isErrorName, type MillraceError } from '../errors.js';
 
+// Classifies the result of sending a batch, for the producer's retry logic (partition-sender.ts). That needs to know more than
+// whether to retry: after an error such as a timeout, the batch may have been stored, so its sequence numbers must not be reused.
+
 /** The result of one attempt to send a batch, classified for the sender. */
 export type Outcome =
   | { readonly kind: 'stored'; readonly result: ProduceResult | undefined }
@@ -19,8 +22,8 @@ export type Outcome =
 type StorageEffect = 'stored' | 'not-stored' | 'maybe-stored' | 'sequence-gap' | 'unknown-producer';
 
 /**
- * The errors after which nothing was stored. As a type, the list adds nothing to a page, and a new error must still be
- * classified.
+ * The errors after which nothing was stored. This is a type and not a table, so it adds no bytes to the browser bundle. The
+ * compiler still requires every error to be either here or in `storageEffects`.
  */
 type NotStored =
   | 'malformed'

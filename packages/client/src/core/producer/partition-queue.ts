@@ -8,6 +8,12 @@ import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { deduplicationWindow, type Entry, PartitionSender, type ProducerIdentity, type Settled } from './partition-sender.js';
 
+// The producer's pipeline for one partition. Records are appended to the open batch. Closing it compresses it, which is
+// asynchronous, and then hands it to the sender (partition-sender.ts) in the original order. The sender assigns sequence numbers
+// and decides on retries, and the dispatcher (dispatch.ts) does the I/O.
+//
+// An identity is a producer id with its epoch. A batch is settled once it is acknowledged or has failed for good.
+
 /** The batches of one partition: the open batch, those being compressed, and those handed to the sender. */
 export class PartitionQueue {
   readonly topic: string;

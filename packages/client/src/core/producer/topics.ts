@@ -10,6 +10,12 @@ import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
 
+// What a producer (producer.ts) keeps for each topic: the partition count, a queue of batches for each partition, and the records
+// that cannot go into a batch yet, because the metadata has not arrived or the buffer is full.
+//
+// A visitor is a client with a limited token, typically a web page. A declaration is a topic that the application has described
+// in code, with its settings. The producer warns if the existing topic contradicts it.
+
 /** A record waiting for topic metadata or buffer space, or a prebuilt batch queued after such records. */
 export interface DeferredWrite {
   /** The partition requested by the caller, if any. */

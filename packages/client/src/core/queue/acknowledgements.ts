@@ -4,6 +4,12 @@ import { type AcknowledgeType, acknowledgeTypes } from '@millrace/protocol/share
 import { type Context, retryDelayMs } from '../context.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 
+// Reports to the node what a queue worker (queue.ts), a member of a share group, has done with its records: accepted, released or
+// rejected them, or renewed their locks. The node locks each record for one worker for a limited time.
+//
+// Adjacent offsets with the same outcome are merged while they wait, so accepting 5, 6 and 7 sends the one range 5 to 7. A range
+// that fails with a retriable error is sent again for as long as a lock lasts.
+
 /** Records of one partition whose locks end together, so that an acknowledgement succeeds or fails for all of them. */
 export interface Lock {
   readonly memberId: string;

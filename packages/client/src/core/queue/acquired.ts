@@ -3,6 +3,10 @@ import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from '../consumer/batch.js';
 import type { Context } from '../context.js';
 
+// Decodes what a queue worker (queue.ts), a member of a share group, has acquired from one partition. The node sends whole stored
+// batches, and the ranges of offsets that it has locked for this worker. A batch may cover offsets 0 to 99 while only 10 to 12
+// are acquired, so the other records are dropped here.
+
 export interface AcquiredRecords {
   readonly records: readonly { readonly record: BatchRecord; readonly deliveryCount: number }[];
   /** Acquired offsets that have no record, because compaction has removed it. Both ends are inclusive. */

@@ -4,6 +4,12 @@ import type { Context } from '../context.js';
 import { connectionLost, errorForName, type MillraceError, toMillraceError } from '../errors.js';
 import type { Lock } from './acknowledgements.js';
 
+// Watches the locks of a queue worker (queue.ts), which is a member of a share group. The node locks each record that the worker
+// acquires for a limited time, and gives it to another worker if the lock expires or the worker goes silent.
+//
+// Each heartbeat lists the held offsets, and is also when the locks are checked. With a lock of 30 s, `onAging` is called from 10
+// s on, so that the worker can renew the lock or give the record back. At 30 s without a renewal, `onLost` is called.
+
 /** A record from when it is acquired until its acknowledgement has ended. */
 export interface Held {
   readonly offset: number;
@@ -16,7 +22,10 @@ export interface Held {
   onLost?: ((reason: MillraceError) => void) | undefined;
 }
 
-/** One more than the node expects, so that it has to ask only a client whose timers are late. */
+/**
+ * Heartbeats per session timeout. It is one more than the node expects, so the node has to send a reminder only if this client's
+ * timers are late.
+ */
 const beatsPerSession = 5;
 
 const expired = () => errorForName('invalid-record-state', 'it has expired, or the group was reset');

@@ -4,6 +4,10 @@ import { timerMsMax } from '../arguments.js';
 import type { Context } from '../context.js';
 import { NoServerError } from '../errors.js';
 
+// Lets `client.request` fail quickly when nothing would answer, instead of waiting for its timeout. A request is a record in a
+// topic, and a server is an application that reads that topic with `client.serve`. The caller (caller.ts) asks the node whether
+// the topic has one, and keeps asking for 750 ms before it throws a `NoServerError`.
+
 /** A server that has just been started gets this long to appear, and the node twice as long to respond. */
 const patienceMs = 750;
 const pollMs = 150;

@@ -18,6 +18,12 @@ import type { TransactionScope } from '../producer/dispatch.js';
 import type { ProducerIdentity } from '../producer/partition-sender.js';
 import type { TransactionSettings } from './options.js';
 
+// The requests that a `TransactionalProducer` sends to its transaction coordinator: to initialize, to add a group's offsets, and
+// to commit or abort. There is no request to begin a transaction. The producer's identity is its producer id and epoch, and the
+// response that ends one transaction carries the identity for the next.
+//
+// If a commit or abort gets no response, the decision is remembered, and `prepare` repeats it before the next transaction.
+
 /** Errors that mean that the coordinator will not commit the transaction: it timed out, or the producer was fenced or expired. */
 const goneCodes: readonly string[] = [
   'producer-fenced',

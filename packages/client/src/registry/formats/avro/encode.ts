@@ -20,6 +20,10 @@ import {
 } from '../values.js';
 import { logicalOf } from './logical.js';
 
+// Avro's binary encoding: writes a JavaScript value by walking its parsed schema, and throws if the two do not match. avro.ts
+// calls it for records, and decode.ts for the defaults of fields. A logical type, such as a decimal, is first converted to the
+// underlying type that Avro stores (logical.ts).
+
 interface EncodeOptions extends ValueOptions {
   /** The value is a default from a schema, where bytes are Latin-1 strings and unions are never wrapped. */
   readonly isDefault?: boolean;
