@@ -1,3 +1,6 @@
+// The console's URLs. The page is chosen by the URL's hash, such as `#/topics/orders/records?partition=0`, so one HTML file
+// serves every view and each can be linked to. `routeOf` parses a hash into a `Route`, and `hashOf` builds the hash for a link.
+
 export const tabs = ['records', 'rows', 'partitions', 'groups', 'settings'] as const;
 export type Tab = (typeof tabs)[number];
 

@@ -6,6 +6,12 @@ import { type Decoder, Decoders } from './decoders.js';
 import type { Frame } from './framing.js';
 import type { SchemaId, SchemaType } from './schema.js';
 
+// Shows records that were written with a schema as JSON. A frame (framing.ts) is a key or value split into its schema ID and its
+// payload. The caller first awaits `load` for a frame, which fetches the schema, and then calls the synchronous `inspect`.
+//
+// Lookups are limited, because binary data can look like any ID. In each period of 30 s, at most 100 IDs may be missing or
+// loading, and a missing one is not asked for again. If the registry is unreachable, nothing is fetched for 30 s.
+
 export interface Inspected {
   readonly id: SchemaId;
   readonly type: SchemaType;

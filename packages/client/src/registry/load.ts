@@ -5,6 +5,9 @@ import type { RegistryApi } from './api.js';
 import type { Format } from './formats/format.js';
 import type { Schema, SchemaType } from './schema.js';
 
+// Loads what a serializer or deserializer needs besides its schema: the code for the schema's format, and the schemas that it
+// refers to. Formats are imported on first use, so that a web page downloads only those that it needs.
+
 const referencesMax = 1_000;
 
 const formatLoaders: Readonly<Record<SchemaType, () => Promise<Format>>> = {

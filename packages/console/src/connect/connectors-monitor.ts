@@ -6,6 +6,10 @@ import { quickAdmin } from '../live/http.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
 
+// The state behind the console's Connectors page. Connectors run in worker processes (`millrace connect`), which form named
+// groups. Each group has a status topic and a control topic whose names start with the group's, so the groups are found by
+// listing topics.
+
 const pollIntervalMs = 1_000;
 
 /** Polls the connectors of one group of workers. */

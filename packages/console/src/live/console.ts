@@ -11,13 +11,23 @@ import { startPolling } from './polling.js';
 import { Session } from './session.js';
 import { ThemePreference } from './theme.js';
 
+// The root object of the web console, which main.tsx creates and the views get through `useConsole`. It holds the login, the
+// connection to a node, the polled status of that node and of the cluster, the current route, and the open dialog. Its state is
+// in Preact signals, so a component that reads one renders again when it changes.
+//
+// An action is what a keyboard shortcut asks for (../shortcuts.ts). The mounted views may handle it first, and `perform` handles
+// the rest.
+
 const pollIntervalMs = 1_000;
 const noticeMs = 8_000;
 
 /** Polls the cluster's status, as the console's node knows it. */
 class ClusterMonitor {
   readonly status = signal<Loaded<ClusterStatus>>(loading);
-  /** Unlike the status, it is not kept after a failure, because an old verdict could say that all is well. */
+  /**
+   * The cluster's health check. Unlike `status`, it is not kept after a failed poll, because an old result could say that all is
+   * well.
+   */
   readonly health = signal<Loaded<ClusterHealth>>(loading);
   /** The number of registered nodes, or 1 until it is known. */
   readonly nodesCount = computed(() => (this.status.value.is === 'ready' ? this.status.value.value.nodes.length : 1));

@@ -1,6 +1,6 @@
 /**
- * The state of data that a view has requested: loading, ready or failed. Data that has loaded is kept if a later refresh
- * fails.
+ * The state of data that a view has requested: loading, ready or failed. The code that loads it decides whether a failed refresh
+ * replaces data that was ready.
  */
 export type Loaded<T> =
   | { readonly is: 'loading' }

@@ -6,6 +6,10 @@ import { signal } from '@preact/signals';
 import { type RecordRow, type SourceRecord, sourceOf } from '../tail/row.js';
 import { gatewayOrigins, storedToken } from './http.js';
 
+// Lets the console show keys and values that were written with a schema from the registry (Avro, Protobuf or JSON Schema) as
+// JSON. A frame is such a key or value, split into its schema ID and its payload. Schemas are fetched on first use, so a record
+// is shown as plain bytes until its schema has arrived.
+
 type Parts = Pick<SourceRecord, 'key' | 'value' | 'headers'>;
 
 /** A client of the cluster's registry, with the current login. */

@@ -2,6 +2,10 @@ import type { SearchPage } from '@millrace/client/admin';
 import type { SearchFields } from '../tail/view.js';
 import { admin } from './http.js';
 
+// Pages through a search of a topic's records, for the console's record list (tail.ts). The node does the scanning, with the
+// admin API's `searchRecords`. Each response has a page of matches and, unless the search is complete, a cursor from which the
+// next request continues.
+
 export type Direction = 'forward' | 'backward';
 
 /** A search on the node, and how far it has come. */

@@ -1,6 +1,10 @@
 import type { PartitionUsage as ReportedUsage } from '@millrace/client';
 import { type CounterSample, rateBetween } from '@millrace/common/metrics/rates';
 
+// Computes the record counts, sizes and rates that the console shows for a topic. The node reports only offsets and sizes, so
+// rates come from two successive polls: a high watermark that moves from 1000 to 1500 in 2 s is 250 records per second. The
+// monitors in ../live pass each result back in as `before`.
+
 /** A partition's usage as reported by the node. */
 type PartitionUsage = Omit<ReportedUsage, 'followers'>;
 

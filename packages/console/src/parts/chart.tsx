@@ -3,6 +3,10 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { dayAndTime } from '../format/times.js';
 
+// The console's time-series chart. It draws a history, which is what the nodes have recorded about a period: points with figures
+// such as throughput, events such as failovers, and gaps for which figures are missing. uPlot draws the lines on a canvas, and
+// the marks for events and gaps are HTML elements laid over it.
+
 interface ChartLine {
   readonly label: string;
   readonly figure: Exclude<keyof HistoryPoint, 'timeMs'>;

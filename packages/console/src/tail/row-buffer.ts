@@ -1,5 +1,9 @@
 import { type Row, sizeOf } from './row.js';
 
+// Holds the rows of the console's record list, within a limit on their number and their bytes. New records are added at the end,
+// and older pages at the front. Say the limit is 3 and the buffer holds rows 0 to 2. `push` adds row 3 and evicts row 0.
+// `unshift` would instead add row -1 and evict row 2.
+
 export interface RowLimits {
   readonly countMax: number;
   readonly sizeMax: number;

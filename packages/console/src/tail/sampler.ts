@@ -1,3 +1,6 @@
+// Keeps the console's live record list responsive on a busy topic, by showing only some of the records. Time is divided into
+// windows. If a window may show 100 records and the previous one saw 1000, this one shows every 10th record.
+
 export interface SamplerSettings {
   readonly windowMs: number;
   /** Maximum records shown per window. */

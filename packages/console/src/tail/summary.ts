@@ -1,6 +1,9 @@
 import type { SearchPage } from '@millrace/client/admin';
 import { count, counted } from '../format/numbers.js';
 
+// The status line above the console's record list: what the list is doing, and how many records it has seen. The list either
+// follows a topic live, or shows the results of a search a page at a time.
+
 /**
  * What the record list is doing. A search is `held` at a full page, and `incomplete` if it ended but could not read everything.
  */

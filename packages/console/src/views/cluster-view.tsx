@@ -15,6 +15,10 @@ import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
 import { useFollowed } from './use-loaded.js';
 
+// The console's Cluster page: the controller, the nodes and their drives, running rebalances and reassignments, and whatever is
+// wrong, such as unhealthy partitions. `ClusterView` polls the admin API and puts the sections together. Damaged replicas and
+// dropped records come from the status of each node's scrub, the background check of its stored data.
+
 function DamagedReplicas({ nodes }: { readonly nodes: readonly NodeScrubStatus[] }) {
   const rows = nodes.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
   if (rows.length === 0) return null;

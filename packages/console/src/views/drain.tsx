@@ -6,6 +6,9 @@ import { ThrottleField } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 
+// The Cluster page's controls for draining a node, which moves all its replicas to other nodes so that it can be removed. A
+// node's `departure` is set while it is being drained or removed.
+
 export function departureText({ departure, replicas }: NodeStatus): string {
   if (departure === 'removing') return 'being removed';
   return replicas === 0 ? 'drained' : 'draining';

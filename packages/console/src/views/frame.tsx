@@ -28,6 +28,9 @@ import { TransactionsView } from './transactions-view.js';
 import { UsersView } from './users-view.js';
 import { VisitorsView } from './visitors-view.js';
 
+// The console's top-level component. It shows the login page, or else the header and the view for the current URL. It also
+// listens for keyboard shortcuts, and shows the banners about a lost or moved connection.
+
 /** Elements in which key presses enter text or select options. */
 const textInputSelector = 'input, textarea, select, [contenteditable], dialog';
 /** Elements that handle the space bar themselves. */

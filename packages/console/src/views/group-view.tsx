@@ -20,6 +20,9 @@ import { GroupSettings } from './settings-tab.js';
 import { SkipRecord, type SkipTarget } from './skip-record.js';
 import { useLoaded } from './use-loaded.js';
 
+// The console's page for one group: its lag, partitions, members and settings, with dialogs to reset its offsets or delete it. A
+// share group is used as a job queue, so its page also counts its records as jobs, by state, and lists its dead letters.
+
 /** Confirmation dialog for deleting a group. */
 function DeleteGroup({ client, groupId }: { readonly client: Client; readonly groupId: string }) {
   const app = useConsole();
@@ -38,7 +41,7 @@ function DeleteGroup({ client, groupId }: { readonly client: Client; readonly gr
 }
 
 const rowsMax = 500;
-/** A standstill is shown after this long. Consumers commit every 5 s by default. */
+/** A partition with lag is marked once its offset has not moved for this long. Consumers commit every 5 s by default. */
 const standstillMsMin = 12_000;
 
 export function GroupView({ groupId }: { readonly groupId: string }) {

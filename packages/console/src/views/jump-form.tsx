@@ -8,6 +8,9 @@ import { type JumpKind, parseJump } from '../tail/jump.js';
 import type { RecordsView } from '../tail/view.js';
 import { useActions } from './context.js';
 
+// The form in a topic's Records tab that chooses where the list starts: the newest records, the beginning, an offset, a time or a
+// range of times, in one partition or all. It edits a `RecordsView`, the description of the list that is kept in the URL.
+
 type Kind = JumpKind | 'range';
 
 const kinds: readonly (readonly [Kind, string])[] = [

@@ -5,6 +5,9 @@ import { Empty, Fact, LoadStatus } from '../parts/basics.js';
 import { LinkCell, NumberCells, numeric, Table } from '../parts/table.js';
 import { useFollowed } from './use-loaded.js';
 
+// The console's Mirrors page. A mirror copies topics into this cluster from another one, the source. The page shows each mirror's
+// lag and problems, and whether it is safe to cut over, which means to move the applications from the source to this cluster.
+
 /** Each request makes a node read the source's groups, ACLs and schemas. */
 const pollIntervalMs = 5_000;
 const problemsShownMax = 10;

@@ -12,6 +12,12 @@ import { DialogButton } from './action-dialog.js';
 import { useActions } from './context.js';
 import { lineId, RecordLine, rowHeight } from './record-line.js';
 
+// The scrolling list in a topic's Records tab. Its rows come from a `Tail` (../live/tail.ts), which reads or searches the topic
+// and keeps a bounded buffer of rows, numbered from `first` up to `end`.
+//
+// Rows are added and evicted at both ends, which moves the others. If 100 rows are evicted from the top while the user is
+// reading, the list scrolls up by 100 row heights, so the same rows stay on screen.
+
 interface RecordListProps {
   readonly tail: Tail;
   readonly selected: Signal<SelectedRecord | undefined>;

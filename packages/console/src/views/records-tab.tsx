@@ -19,6 +19,12 @@ import { RecordDetail } from './record-detail.js';
 import { RecordList } from './record-list.js';
 import { VolumeChart } from './volume-chart.js';
 
+// A topic's Records tab, which follows new records live or searches the stored ones. It puts together the filter, the chart of
+// the topic's volume, the list and the selected record's details.
+//
+// What to show is a `RecordsView`, which is kept in the URL. The controls change the URL through `show`, and a new URL reopens
+// the `Tail` (../live/tail.ts), which reads the records. `watch` polls the topic's partitions and offsets.
+
 const routeTo = (topic: string, view: RecordsView): Route => ({ view: 'topic', topic, tab: 'records', query: queryOf(view) });
 
 const queryHelp = `All terms must match, and a term that starts with - excludes records.

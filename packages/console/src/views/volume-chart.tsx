@@ -26,7 +26,7 @@ export function VolumeChart({ topic, view, isEmpty, isTiered, onRange }: VolumeC
     undefined,
     isTiered ? 3_600_000 : 60_000,
   );
-  // A token that is limited to keys may not count the records of other keys.
+  // A token that is limited to some keys is denied this count, because it includes the records of other keys.
   if (isDenied(loaded)) return null;
   return (
     <figure class="volume" aria-label="Volume">

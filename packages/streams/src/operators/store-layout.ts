@@ -6,7 +6,7 @@ import type { TaskContext } from '../graph/context.js';
 // so the layout decides what one range read can find. A timeline (timeline.ts) holds each record key's entries in time order,
 // grouped in segments of time that expire together. A few counters share the store, under keys that sort after the data.
 //
-// The keys of stores that are organized by time. Numbers are 7 bytes, big-endian, so their first byte is below 0x20.
+// In these layouts, numbers are 7 bytes, big-endian, so their first byte is below 0x20.
 //
 //   tumbling and hopping windows   start | key
 //   timelines                      segment | key size | key | time | suffix

@@ -2,6 +2,10 @@ import { ByteReader } from '../binary.js';
 import { type Fields, getField, inField, setField, type ValueOptions } from '../values.js';
 import { type ProtoField, type ProtoMessage, wireTypes } from './scalars.js';
 
+// Decodes Protobuf by interpreting a parsed schema, without generated code. protobuf.ts calls it for each record. A field with
+// the label `implicit` is a proto3 field without `optional`: it is left out of the data when it has its zero value, so it starts
+// as that.
+
 const zeros = new Uint8Array(8);
 const unknownGroup: ProtoMessage = { kind: 'message', name: 'a group', fields: new Map(), byNumber: new Map() };
 

@@ -5,6 +5,10 @@ import { MessageReader } from './decode.js';
 import { MessageWriter } from './encode.js';
 import { scalarOf } from './scalars.js';
 
+// Protobuf as a format of the schema registry's serializers. A schema is a .proto file, which may declare several messages, so
+// Confluent's wire format puts the message's indexes before its bytes. They are its path in the file: `[1, 0]` is the first
+// message nested in the second top-level one. encode.ts and decode.ts handle the message itself.
+
 const indexesMax = 100;
 
 /**
