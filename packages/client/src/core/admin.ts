@@ -15,10 +15,7 @@ export function connectedAdmin(context: Context, requestTimeoutMs: number | unde
   const { connection, recentTopics, clock } = context;
   const timeoutMs = requestTimeoutMs ?? 30_000;
 
-  /**
-   * Sends a request with a deadline at which the node drops it, set to when the call times out. Otherwise a request that its
-   * caller has given up on could arrive late, and replace a job that another client has scheduled since.
-   */
+  /** The request expires when its call does, so that a job which the caller has given up on replaces no other client's. */
   async function sendUntilTimeout(admin: Draft<AdminRequest>, limitMs: number) {
     const endMs = clock.monotonicMs() + limitMs;
     await connection.opened(limitMs);

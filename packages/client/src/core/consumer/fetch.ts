@@ -23,9 +23,6 @@ import type { ConsumerEvent } from './events.js';
 import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
 
-// Implements `client.fetch`: one request for the records of one partition, like Kafka's Fetch. Consumers work differently: they
-// subscribe, and the node sends them records unasked. range.ts builds `client.read` from repeated fetches.
-
 export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string>
   extends IsolationOption,
     OnErrorOption {
