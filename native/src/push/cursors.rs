@@ -190,8 +190,8 @@ impl Cursors {
 
     pub fn open_feed(&mut self, id: FeedId, spec: FeedSpec) {
         let view = if let Sink::View(view) = spec.sink { Some(view) } else { None };
-        let follower = view.map(|view| self.tables.follower(view, spec.partition.index, &self.env));
-        self.feeds.insert(id, Feed::new(id, spec, &self.env.hub, &self.inbox, follower));
+        let view_writer = view.map(|view| self.tables.view_writer(view, spec.partition.index, &self.env));
+        self.feeds.insert(id, Feed::new(id, spec, &self.env.hub, &self.inbox, view_writer));
         self.wake_feed(id);
     }
 
@@ -330,9 +330,9 @@ impl Cursors {
     /// Takes the ends of each partition that is available. `logs` identifies their logs, for checkpoints.
     pub fn end_barrier(&mut self, id: ViewId, logs: u64, ends: &[Option<PartitionEnds>]) {
         if self.tables.end_barrier(id, logs, ends) {
-            let followers: Vec<FeedId> =
-                self.feeds.iter().filter(|(_, feed)| feed.follower.is_some()).map(|(id, _)| *id).collect();
-            followers.into_iter().for_each(|feed| self.wake_feed(feed));
+            let view_feeds: Vec<FeedId> =
+                self.feeds.iter().filter(|(_, feed)| feed.view_writer.is_some()).map(|(id, _)| *id).collect();
+            view_feeds.into_iter().for_each(|feed| self.wake_feed(feed));
         }
     }
 
@@ -355,8 +355,8 @@ impl Cursors {
     /// Answers `Event::FeedRead` for a feed that has a matcher or a view.
     pub fn scan_for_feed(&mut self, id: FeedId) -> Scan {
         let feed = self.feed(id);
-        let purpose = match &feed.follower {
-            Some((follower, _)) => Purpose::Follow { follower: follower.clone(), until: feed.end() },
+        let purpose = match &feed.view_writer {
+            Some((view_writer, _)) => Purpose::UpdateView { view_writer: view_writer.clone(), until: feed.end() },
             None => Purpose::Match { matcher: Arc::clone(&feed.membership().matcher), has_read: false },
         };
         self.scan(purpose)
@@ -634,9 +634,9 @@ fn watch(pass: &mut Pass<impl Host>, id: FeedId, feed: &mut Feed) -> Result<(), 
 /// Takes one step for the feed's view, if it has one.
 fn follow(pass: &mut Pass<impl Host>, id: FeedId, feed: &mut Feed, env: &Environment) -> Driving {
     let (end, mut budget) = (feed.end(), env.settings.step_cost);
-    let Some((follower, begun)) = feed.follower.as_mut().filter(|_| feed.read_from.is_none()) else { return Driving::Wait };
+    let Some((view_writer, begun)) = feed.view_writer.as_mut().filter(|_| feed.read_from.is_none()) else { return Driving::Wait };
     let read = |from| pass.read(id, from, MATCHED_SIZE_MAX).or_else(|| env.window.get(id, from));
-    let driving = follower.drive(begun, end, &mut budget, read);
+    let driving = view_writer.drive(begun, end, &mut budget, read);
     pass.spend(env.settings.step_cost - budget);
     driving
 }

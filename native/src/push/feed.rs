@@ -16,7 +16,7 @@ use super::flow::WaitList;
 use super::hub::{Hub, Inbox, Source};
 use super::matcher::{Matcher, Progress, SharedMatcher};
 use super::payload::Payload;
-use super::table::Follower;
+use super::table::ViewWriter;
 use super::walk::{Input, Step, Walk};
 use super::{CursorId, Ends, FeedId, FeedSpec, Sink};
 use crate::io::lock;
@@ -43,11 +43,11 @@ pub struct Feed {
     pub published_end: Offset,
     pub membership: Option<Membership>,
     /// Set if the feed has no cursors, and keeps a view current instead.
-    pub follower: Option<(Follower, Option<Begun>)>,
+    pub view_writer: Option<(ViewWriter, Option<Begun>)>,
 }
 
 impl Feed {
-    pub fn new(id: FeedId, spec: FeedSpec, hub: &Arc<Hub>, inbox: &Arc<Inbox>, follower: Option<Follower>) -> Self {
+    pub fn new(id: FeedId, spec: FeedSpec, hub: &Arc<Hub>, inbox: &Arc<Inbox>, view_writer: Option<ViewWriter>) -> Self {
         let FeedSpec { partition, leader_epoch, is_committed, ends, sink } = spec;
         let end = ends.visible(is_committed);
         let matcher = if let Sink::Matcher(spec) = sink { Some(spec) } else { None };
@@ -59,7 +59,7 @@ impl Feed {
             matcher.with(|matcher| matcher.members().add(member, Arc::clone(inbox), Source::Feed(id), spec.has_partition));
             Membership { matcher, member, name: spec.name, audiences: FxHashMap::default(), walk: None }
         });
-        let (waiting, follower) = (WaitList::default(), follower.map(|follower| (follower, None)));
+        let (waiting, view_writer) = (WaitList::default(), view_writer.map(|view_writer| (view_writer, None)));
         Self {
             partition,
             is_committed,
@@ -69,7 +69,7 @@ impl Feed {
             is_queued: false,
             published_end: end,
             membership,
-            follower,
+            view_writer,
         }
     }
 

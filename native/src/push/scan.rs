@@ -16,7 +16,7 @@ use super::history::History;
 use super::hub::Hub;
 use super::matcher::{Recent, SharedMatcher};
 use super::payload::{Payload, RECORD_OVERHEAD_MAX, Selected, SelectedRecords};
-use super::table::Follower;
+use super::table::ViewWriter;
 use super::walk::{BYTES_PER_COST, Input, KeyHash, Record, Step, Walk};
 use crate::storage::types::Offset;
 use rustc_hash::FxHashSet;
@@ -279,8 +279,8 @@ pub(super) enum Purpose {
     Latest(Latest),
     History(History),
     /// Brings a partition of a view up to an offset.
-    Follow {
-        follower: Follower,
+    UpdateView {
+        view_writer: ViewWriter,
         until: Offset,
     },
 }
@@ -314,8 +314,8 @@ impl Scan {
                 Walk::new(from..chunk.next.min(reach.range.end))
             }
             Purpose::History(history) => history.start_walk(from, chunk),
-            Purpose::Follow { follower, until } => {
-                follower.on_scanned(chunk.replaced_below.max(*until), chunk.purged_below);
+            Purpose::UpdateView { view_writer, until } => {
+                view_writer.on_scanned(chunk.replaced_below.max(*until), chunk.purged_below);
                 Walk::new(from..chunk.next)
             }
         });
@@ -329,7 +329,7 @@ impl Scan {
             Purpose::Latest(Latest { reach, .. }) | Purpose::History(History { reach, .. }) => {
                 reach.range.start = next.clamp(reach.range.start, reach.range.end);
             }
-            Purpose::Follow { follower, .. } => follower.skip_to(log_start, next),
+            Purpose::UpdateView { view_writer, .. } => view_writer.skip_to(log_start, next),
             Purpose::Match { .. } | Purpose::CatchUp(..) => panic!("a scan for a subscription may not skip"),
         }
     }
@@ -342,7 +342,7 @@ impl Scan {
             Purpose::CatchUp(_, catch_up) => catch_up.step(walk, input, budget, hub),
             Purpose::Latest(latest) => latest.step(walk, input, budget, hub),
             Purpose::History(history) => history.step(walk, input, budget, hub),
-            Purpose::Follow { follower, .. } => follower.apply(walk, input, budget),
+            Purpose::UpdateView { view_writer, .. } => view_writer.apply(walk, input, budget),
         };
         match step {
             Step::Paused => ScanStep::Paused,
@@ -361,8 +361,8 @@ impl Scan {
             }
             Purpose::CatchUp(_, CatchUp { reach, .. }) | Purpose::Latest(Latest { reach, .. }) => reach.plan(),
             Purpose::History(history) => history.reach.plan(),
-            Purpose::Follow { follower, until } => {
-                follower.next().filter(|next| next < until).map_or(ScanStep::Done, |next| ScanStep::Read(next..*until))
+            Purpose::UpdateView { view_writer, until } => {
+                view_writer.next().filter(|next| next < until).map_or(ScanStep::Done, |next| ScanStep::Read(next..*until))
             }
         }
     }

@@ -1,12 +1,14 @@
-//! Tracks the barriers of a view, which prove that it is current.
+//! Tracks the barriers of a view, which prove that it is current. A *view* is the node's copy in memory of a topic's latest
+//! records, from which it serves the clients' *tables*.
 //!
-//! A view that receives no records may be current, or may be cut off from the leaders. A barrier asks the leaders where their
-//! logs end. Say it starts at 12:00:00, and a partition ends at offset 702. Once the view has applied every record below 702, and
-//! likewise in the other partitions, it reflects every write that was acknowledged before 12:00:00.
+//! A view that receives no records may be current, or may be cut off from the leaders. A *barrier* tells the two apart by asking
+//! the leaders where their logs end. Say it starts at 12:00:00, and a partition ends at offset 702. Once the view has applied
+//! every record below 702, and likewise in the other partitions, it reflects every write that was acknowledged before 12:00:00.
 //!
 //! A barrier is *started* before TypeScript asks the leaders, *pending* once their ends are known, and *reached* when the view
-//! has read that far in all available partitions. If no partition was unavailable, it is also *confirmed*. A table can load after
-//! a reached barrier, but only a confirmed one makes it live. See "A barrier" in docs/internals/tables.md.
+//! has read that far in all available partitions. If no partition was unavailable, it is also *confirmed*. A table can send its
+//! first rows after a reached barrier, but only a confirmed one lets it tell its client that they are current. See "A barrier" in
+//! docs/internals/tables.md.
 
 use super::Sequence;
 use crate::storage::types::Offset;
@@ -14,12 +16,12 @@ use rustc_hash::FxHashMap;
 
 #[derive(Clone, Copy, Default)]
 pub struct Barrier {
-    /// The first is number 1.
+    /// A view's barriers are numbered from 1. Number 0 means that there has been none.
     pub number: u64,
     pub started_ms: u64,
     /// A view that has reached the barrier has every write from before this time.
     pub current_ms: u64,
-    /// Set for a mirror: the barrier covers the writes at its source from before this time.
+    /// Set if the topic is a mirror of another cluster's. The barrier covers the writes at that source from before this time.
     pub source_ms: Option<u64>,
     /// The view's last change when it reached the barrier.
     pub sequence: Sequence,
@@ -84,8 +86,8 @@ impl Barriers {
         self.started = Barrier { number: self.started.number + 1, started_ms: now_ms, current_ms: now_ms, ..Barrier::default() };
     }
 
-    /// The barrier that started last proves only that the view was current at an earlier time. Either an open transaction hides
-    /// records that were committed since, or the topic is a mirror.
+    /// Notes that the barrier that started last proves only that the view was current at an earlier time. Either an open
+    /// transaction hides records that were committed since, or the topic is a mirror that lags behind its source.
     pub fn backdate(&mut self, current_ms: u64, source_ms: Option<u64>) {
         (self.started.current_ms, self.started.source_ms) = (current_ms, source_ms);
     }
@@ -96,14 +98,15 @@ impl Barriers {
         self.pending.push(Pending { barrier: self.started, ends, unavailable });
     }
 
-    /// The view has the latest record of every key below `next` in this partition.
+    /// Called when the view has the latest record of every key below `next` in this partition.
     pub fn on_progress(&mut self, partition: u32, next: Offset) {
         for pending in self.pending.iter_mut().filter(|pending| pending.ends.get(&partition).is_some_and(|end| *end <= next)) {
             pending.ends.remove(&partition);
         }
     }
 
-    /// Returns true if a further barrier has been reached.
+    /// Marks the newest pending barrier that has no ends left as reached, at the view's change `sequence`. Returns false if there
+    /// is none.
     pub fn complete(&mut self, sequence: Sequence) -> bool {
         let Some(last) = self.pending.iter().rposition(|pending| pending.ends.is_empty()) else { return false };
         let Pending { barrier, unavailable, .. } = self.pending.drain(..=last).next_back().expect("one has been reached");

@@ -1,8 +1,10 @@
-//! Encodes checkpoints, with which a large table resumes on any node without loading all its rows again.
+//! Encodes checkpoints. A *table* keeps a client's copy of the latest record of some keys (its *selection*) up to date. Without a
+//! *checkpoint*, a client that reconnects would have to load all those records again.
 //!
-//! Sequence numbers mean nothing in another view, so a checkpoint has offsets. Given offsets 702 and 216 for two partitions, a
-//! node sends only the rows at or after those. That is correct only for the same selection, and for logs that have lost no
-//! records. A checkpoint therefore starts with an 8-byte fingerprint of both. One varint for each partition follows.
+//! The client may reconnect to another node, which numbers its changes differently, so a checkpoint has offsets. Given offsets
+//! 702 and 216 for two partitions, a node sends only the records at or after those. That is correct only for the same selection,
+//! and for logs that have lost no records. A checkpoint therefore starts with an 8-byte fingerprint of both. One varint for each
+//! partition follows.
 //!
 //! A checkpoint is not signed. It cannot widen the selection, so a client that forges one only misleads itself.
 
@@ -10,7 +12,7 @@ use crate::protocol::records::varint::{take_varlong, write_varint};
 use crate::storage::types::Offset;
 use siphasher::sip::SipHasher13;
 
-/// `logs` changes whenever a partition may have lost committed records.
+/// Hashes the name of a selection together with `logs`, which changes whenever a partition may have lost committed records.
 #[must_use]
 pub fn fingerprint(logs: u64, selection: &str) -> u64 {
     SipHasher13::new_with_keys(logs, 0).hash(selection.as_bytes())

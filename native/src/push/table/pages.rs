@@ -1,11 +1,16 @@
-//! Reads a selection's rows from a view, one page at a time, and shares the encoded pages between tables with that selection.
+//! Reads rows from a view, one page at a time, and shares the encoded pages between tables that want the same keys.
 //!
-//! A page is the body of one message. It is made in two steps: `Draft::read` copies the rows under the view's lock, and
-//! `Draft::finish` compresses them after the lock is released. The page's `Coverage` tells the table where to continue.
+//! A *view* is the node's copy in memory of a topic. It has the latest record of each key (its *row*), and gives each change a
+//! sequence number. A *table* keeps a client's copy of some keys (its *selection*) up to date. The selection's filter lists
+//! prefixes and exact keys, which are its *terms*. A *stream* is a table that wants every record instead of rows.
 //!
-//! Say 1,000 tables of one audience are at sequence number 40. Each asks for `Query::Changes(40)`. The first makes the page, and
-//! the other 999 find it in the thread's `PageCache`. The view may have moved on meanwhile. That is harmless, because a table
-//! advances only to the position of the page that it has sent.
+//! A *page* is the body of one message. It has either the next changes, or the next rows of a *scan*, which visits the
+//! selection's keys in order. It is made in two steps: `Draft::read` copies the rows under the view's lock, and `Draft::finish`
+//! compresses them after the lock is released. The page's `Coverage` tells the table where to continue.
+//!
+//! Encoding the same rows for each client would be wasteful. Say 1,000 tables with one selection are at sequence number 40. Each
+//! asks for `Query::Changes(40)`. The first makes the page, and the other 999 find it in the thread's `PageCache`. The view may
+//! have moved on meanwhile. That is harmless, because a table advances only to the position of the page that it has sent.
 
 use super::recent::Newest;
 use super::rows::{Key, Row};
@@ -13,7 +18,7 @@ use super::view::View;
 use super::{Mark, Offsets, Sequence, offset_in};
 use crate::protocol::websocket::compress_rows;
 use crate::push::ViewId;
-use crate::push::filter::Filter;
+use crate::push::filter::{Filter, Selection};
 use crate::push::payload::Payload;
 use crate::push::walk::BYTES_PER_COST;
 use crate::storage::types::Offset;
@@ -36,10 +41,11 @@ const CACHED_MS_MAX: u64 = 1000;
 /// The keys that a scan sends.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Wanted {
-    /// Those that have a value.
+    /// The keys that have a value.
     Values,
+    /// The keys that have changed after this sequence number, including the deleted ones.
     ChangedAfter(Sequence),
-    /// Those that have a record at or after a checkpoint.
+    /// The keys that have a record at or after these offsets, from which a client resumes.
     WrittenFrom(Offsets),
 }
 
@@ -53,7 +59,8 @@ impl Wanted {
     }
 }
 
-/// Where a scan continues: at a term of the filter, whose prefixes come before its keys, and after a key of that term.
+/// Where a scan continues. `term` counts the filter's prefixes first, and then its exact keys. `after` is the last key that was
+/// visited in that term.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Place {
     term: usize,
@@ -61,7 +68,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// The key must have the filter's first prefix.
+    /// Returns the place after this key, which must start with the filter's first prefix.
     pub fn after(key: &[u8]) -> Self {
         Self { term: 0, after: Some(key.into()) }
     }
@@ -73,10 +80,12 @@ pub enum Query {
     Changes(Sequence),
     /// Visits the selection's keys in order. It is cheaper if those are few, and it also reaches a key that changes constantly.
     Scan(Wanted, Place),
-    /// Loads a stream. The sum of the log starts keeps a page with deleted records from being shared.
+    /// Reads the newest records for a stream. The number is the sum of the log starts. It changes when records are deleted, so
+    /// that a cached page with those records is not found again.
     Newest(Newest, u64),
 }
 
+/// A number of keys, and the bytes of their rows.
 #[derive(Clone, Copy, Default)]
 pub struct Extent {
     pub count: usize,
@@ -89,8 +98,11 @@ pub struct Draft {
     pub covers: Coverage,
 }
 
+/// Which part of the view a page covers.
 #[derive(Default)]
 pub struct Coverage {
+    /// The ID of the selection that the page was read with.
+    pub selection: u64,
     /// The page has the changes up to here.
     pub position: Mark,
     /// The view's last change when the page was read. The rows can be this recent.
@@ -109,12 +121,12 @@ pub struct Page {
 }
 
 impl Draft {
-    pub fn new(body: Vec<u8>, position: Mark) -> Self {
-        Self { body, covers: Coverage { read_at: position.sequence, position, ..Coverage::default() } }
+    pub fn new(body: Vec<u8>, position: Mark, selection: u64) -> Self {
+        Self { body, covers: Coverage { selection, read_at: position.sequence, position, ..Coverage::default() } }
     }
 
-    pub fn read(view: &View, filter: &Filter, query: &Query, wall_ms: i64) -> Self {
-        let mut draft = Self::new(Vec::new(), view.head().clone());
+    pub fn read(view: &View, Selection { id, filter, .. }: &Selection, query: &Query, wall_ms: i64) -> Self {
+        let mut draft = Self::new(Vec::new(), view.head().clone(), *id);
         match query {
             Query::Changes(since) => draft.add_changes(view, filter, *since),
             Query::Scan(wanted, place) => draft.covers.has_more = draft.scan(view, filter, wanted, place).is_none(),
@@ -142,6 +154,7 @@ impl Draft {
     }
 
     fn add_changes(&mut self, view: &View, filter: &Filter, since: Sequence) {
+        assert!(since >= view.forgotten(), "the view has every change that the table lacks");
         let full_at = if let Some(recent) = view.recent() {
             recent.changes_after(since, filter).find(|(_, row)| !self.visit_encoded([*row], true)).map(|(sequence, _)| sequence)
         } else {
@@ -172,7 +185,7 @@ impl Draft {
         Some(())
     }
 
-    /// Also returns the cost of making the page.
+    /// Compresses the rows if that is allowed and makes them smaller. Returns the page, and the cost of the work to make it.
     pub fn finish(self, may_compress: bool, read_ms: u64) -> (Page, usize) {
         let Self { body, covers } = self;
         let compresses = may_compress && body.len() >= COMPRESSED_SIZE_MIN;
@@ -199,6 +212,7 @@ pub fn visit_keys(view: &View, filter: &Filter, from: &Place, mut visit: impl Fn
     None
 }
 
+/// The key of the cache. A table can use another table's page only if all of these are equal.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct PageName {
     pub view: ViewId,

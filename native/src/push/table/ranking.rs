@@ -1,13 +1,16 @@
-//! Finds the keys of a selection's most recent rows, so that a table with `last` loads only those.
+//! Finds the keys of the most recent rows, so that a table with `last: 50` loads 50 rows instead of perhaps a million.
 //!
-//! A row's *rank* is its timestamp, then its partition, then its offset. The view has no index by rank, so a ranking reads the
+//! A *table* keeps a client's copy of some keys of a topic (its *selection*) up to date. It reads them from the *view*, the
+//! node's copy in memory of each key's latest record (its *row*). An *incomplete* view has had to drop rows to save memory.
+//!
+//! A row's *rank* is its timestamp, then its partition, then its offset. The view has no index by rank, so a *ranking* reads the
 //! whole selection once: from the view, or from the logs if the view is incomplete. It keeps the `last` highest ranks, and raises
-//! its *floor* above each one that it drops. Say `last` is 3, and five rows were written at 10:01 to 10:05. The ranking keeps the
-//! keys of 10:03 to 10:05, and its floor is just above 10:02.
+//! its *floor* above each one that it drops. Say `last` is 3, and offsets 1 to 5 of one partition have five keys, written at
+//! 10:01 to 10:05. The ranking keeps the keys of offsets 3 to 5, and its floor is the rank just above that of offset 2.
 //!
 //! Every row at or above the floor therefore has one of the kept keys, or has changed since the ranking began at `mark`. The
-//! table sends both kinds. The tables of an audience share a ranking, and whichever is scheduled next does the next part of the
-//! work.
+//! table sends both kinds. A thread's tables with the same selection share a ranking, and whichever is scheduled next does the
+//! next part of the work.
 //!
 //! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were
 //! dropped. Long keys also leave room for fewer. The client then asks for more. See "A table with `last`" in
@@ -32,11 +35,13 @@ const AVERAGE_KEY_SIZE_MAX: usize = 384;
 
 pub struct Ranking {
     selection: Arc<Selection>,
-    /// Identifies the selection of the kept keys.
+    /// The ID that the selection in `found` gets.
     id: u64,
-    /// The view's version, and whether it was complete.
+    /// The view's version, and whether it was complete, when the ranking began. The ranking is of no use once either changes.
     conditions: (u64, bool),
+    /// The view's position when the ranking began.
     pub mark: Mark,
+    /// Set if a partition was unavailable, so that its rows may be missing.
     pub lacks_partition: bool,
     /// Where the ranking continues in a complete view. In an incomplete one, it continues at `unread`.
     place: Place,
@@ -76,8 +81,9 @@ impl Ranking {
         self.conditions == (view.version(), view.is_complete()) && has_changes && !lacks_rows
     }
 
-    /// Whether a table that starts to load now should use this ranking. It would get the tombstones since `mark`, and from an
-    /// incomplete view also the values of that time.
+    /// Returns true if a table that starts to load now should use this ranking. The table would get the tombstones since `mark`,
+    /// and from an incomplete view also the values of that time. It must get nothing that was replaced or deleted up to
+    /// `past_until`.
     pub fn may_join(&self, view: &View, past_until: Option<Sequence>) -> bool {
         let shows_past = past_until > Some(self.mark.sequence) && (!view.is_complete() || view.deleted_at() > self.mark.sequence);
         self.is_valid(view)
@@ -145,6 +151,7 @@ impl Ranking {
     }
 
     fn finish(&mut self) {
+        assert!(self.keys.first_key_value().is_none_or(|(lowest, _)| *lowest >= self.floor), "no kept row is below the floor");
         self.ranks = HashMap::new();
         let keys = std::mem::take(&mut self.keys).into_values().map(|key| Box::<[u8]>::from(&*key));
         // A set has no exact keys of this length. Such a key was selected by a prefix, which also selects all that start with it.

@@ -1,7 +1,9 @@
-//! The newest records of a topic, from which its streams are served.
+//! Keeps the newest records of a topic in memory, so that its streams need not each read the log. A *stream* sends a client the
+//! newest records that match a filter (its *load*), and then every later one.
 //!
-//! A view for tables keeps one row for each key. A view for streams keeps every record instead, but only the last few megabytes.
-//! It has a suffix of each partition, such as offsets 900 to 1000, and drops the records in the order in which they have arrived.
+//! A *view* is the node's copy in memory of a topic. Most views keep only the latest record of each key. A view for streams keeps
+//! every record instead, but only the last few megabytes. It has a *suffix* of each partition, such as offsets 900 to 1000. It
+//! gives the records sequence numbers as they arrive, and drops them in that order.
 //!
 //! A stream that asks for the newest 50 records gets those that are certainly among them. Say 20 records in memory match its
 //! filter, and the partition's offsets below 900 have been dropped. The load then has those 20, and says where they start. The
@@ -41,6 +43,7 @@ struct Entry {
     /// The latest timestamp of this record and of all that arrived before it.
     timestamp_max: i64,
     key: Option<Key>,
+    /// The record's headers, sorted, in the form that a filter compares.
     terms: Vec<Term>,
     encoded: Box<[u8]>,
 }
@@ -60,9 +63,11 @@ impl Entry {
 #[derive(Clone, Copy, Default)]
 struct Suffix {
     start: Offset,
-    /// The timestamp at `start`. As in a page of history, no earlier record counts as newer.
+    /// The timestamp at `start`. No earlier record of the partition counts as newer, whatever its own timestamp. A client that
+    /// reads the log gets the same order (ts/gateway/tables/history.ts).
     start_timestamp: Option<i64>,
-    /// The latest timestamp of the records that were dropped. Those that were read at first stand for the ones before them.
+    /// An estimate of the latest timestamp before `start`. It covers the records that were dropped. The view never saw the
+    /// records before its first offset, so the first records that it has read stand in for them.
     older_timestamp_max: Option<i64>,
 }
 
@@ -77,7 +82,7 @@ pub struct RecentRecords {
 }
 
 impl RecentRecords {
-    /// No records, after all changes up to `forgotten` have been dropped.
+    /// Returns an empty store, for a view that has dropped all changes up to `forgotten`.
     pub fn after(forgotten: Sequence) -> Self {
         Self { forgotten, ..Self::default() }
     }
@@ -94,12 +99,12 @@ impl RecentRecords {
         Sequence(self.forgotten.0 + self.entries.len() as u64)
     }
 
-    /// The partition's next record has at least this offset, and its earlier ones no longer count.
+    /// Starts the partition's suffix again at this offset. Its earlier records are left out of later loads.
     pub fn start_at(&mut self, partition: u32, start: Offset) {
         self.suffixes.insert(partition, Suffix { start, ..Suffix::default() });
     }
 
-    /// `is_history` is set for a record that was in the log before the view opened. Returns the bytes that it takes.
+    /// Adds a record, and returns the bytes that it takes. `is_history` is set if it was in the log before the view opened.
     pub fn push(&mut self, partition: u32, record: &Record, is_history: bool) -> usize {
         let (&Record { offset, timestamp, .. }, suffix) = (record, self.suffixes.entry(partition).or_default());
         if suffix.start_timestamp.is_none() || is_history {
@@ -163,8 +168,8 @@ impl RecentRecords {
         Box::new(sequences.into_iter().rev())
     }
 
-    /// Returns one more than the wanted matches, newest first, and the number of records that were visited. They have the order of
-    /// ts/gateway/tables/history.ts, in which a record's time is at most that of the next match in its partition.
+    /// Returns up to `count + 1` matches, newest first, and the number of records that were visited. The matches have the order
+    /// of ts/gateway/tables/history.ts, in which a record's time is at most that of the next match in its partition.
     fn rank(&self, view: &View, filter: &Filter, count: usize, from_ms: i64) -> (Vec<(i64, u32, Sequence)>, usize) {
         let (mut times, mut visited_count) = (vec![i64::MAX; view.offsets().count()], 0);
         let mut ranked = BinaryHeap::<Reverse<(i64, u32, Sequence)>>::new();

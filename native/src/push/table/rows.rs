@@ -1,11 +1,13 @@
-//! Stores the rows of a view, with two indexes: by key for loading a table, and by sequence number for finding its changes.
+//! Stores the rows of a view. A *view* is the node's copy in memory of a topic, and a *row* is the latest record of one key in
+//! one partition. Each change gets the next *sequence number*. A *table*, which keeps a client's copy of some keys up to date,
+//! first needs the rows by key, and then the rows that have changed after some sequence number. So there is an index for each.
 //!
 //! Each row is listed once, under its latest change. Say `a` changes at 41, `b` at 42, and `a` again at 43. The changes after 40
 //! are then `b` and `a`, and the entry for 41 is gone. Memory therefore depends on the number of keys, and not on the write rate.
 //!
 //! A tombstone is a row too, so that a table that is behind learns of the deletion. Old tombstones are dropped eventually, as are
-//! the oldest rows of an incomplete view. `forgotten` is the highest sequence number that was dropped in that way. A table whose
-//! position is below it may have missed a change, and must load again or backfill.
+//! the oldest rows of a view that does not fit in memory. `forgotten` is the highest sequence number that was dropped in that
+//! way. Say it is 42. A table at 41 has missed a change, and must load its rows again or read the log. A table at 42 can go on.
 
 use super::Sequence;
 use crate::protocol::websocket::{Rank, RowFields, encode_row};
@@ -31,6 +33,7 @@ pub struct Row {
     pub encoded: Box<[u8]>,
 }
 
+/// Returns the value by which rows are ordered from oldest to newest. A timestamp that is out of range counts as the oldest.
 pub fn rank_of(partition: u32, offset: Offset, timestamp: i64) -> Rank {
     Rank {
         timestamp_ms: u64::try_from(timestamp).ok().filter(|timestamp| *timestamp < TIMESTAMP_LIMIT),
@@ -39,7 +42,8 @@ pub fn rank_of(partition: u32, offset: Offset, timestamp: i64) -> Rank {
     }
 }
 
-/// A record that was too large to keep has an empty body.
+/// Encodes a record as it is sent to clients. A record that is too large is sent without its value and headers. If it was too
+/// large even to keep, it arrives here with an empty body.
 pub fn row_of(partition: u32, key: Option<&[u8]>, record: &Record) -> Box<[u8]> {
     let is_too_large = record.body.is_empty() || record.body.len() > RECORD_SIZE_MAX;
     let value = record.value.filter(|_| !is_too_large);
@@ -60,7 +64,7 @@ pub struct Rows {
 }
 
 impl Rows {
-    /// No rows, after all changes up to `forgotten` have been dropped.
+    /// Returns an empty store, for a view that has dropped all changes up to `forgotten`.
     pub fn after(forgotten: Sequence) -> Self {
         Self { forgotten, ..Self::default() }
     }

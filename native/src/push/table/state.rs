@@ -1,21 +1,28 @@
-//! Decides what one table sends next. This is a state machine over a view, and does no I/O.
+//! Decides what one table sends next. This is a state machine, and does no I/O.
 //!
-//! `plan` says what the next message needs, such as a barrier or a page. The scheduler (`tables.rs`) gets that page. It then
-//! calls `advance` to move the table's position, and `head` for the message's flags.
+//! A *table* keeps a client's copy of some keys of a topic (its *selection*) up to date. It reads them from the *view*, the
+//! node's copy in memory of each key's latest record (its *row*). The view numbers its changes, and the table's *position* is the
+//! number up to which the client has them all. A table first *loads* the rows that exist, and then follows the changes, one
+//! *page* (a message's rows) at a time.
+//!
+//! - A *barrier* asks the leaders where their logs end. It is *reached* once the view has read that far, and *confirmed* if no
+//!   partition was unavailable. A table is *live* if it keeps up with a view that has a recent confirmed barrier, or else
+//!   *stale*.
+//! - A *scan* visits the selection's keys in the view. A view that does not fit in memory is *incomplete*, and *forgets* old
+//!   changes. The table then needs a *backfill*, in which TypeScript reads the rows from the partitions' logs.
+//! - A *checkpoint* is a list of offsets with which a client that reconnects gets only the later rows.
+//! - A table with `last` loads only the newest rows, whose keys a *ranking* finds. A *stream* wants every record instead of rows.
 //!
 //! ```text
-//!             barrier      ┌─► Scanning ─────┐   the selection's keys, from the view
-//!   Opening ─────────────► │                 ├─► Following ─► the view's changes, or again one of the two
-//!      ▲                   └─► Backfilling ──┘   the partitions' logs, by the key index
-//!      └─ the view has reloaded a partition, or one that was unavailable is back
+//!   Opening ─► (Ranking, with `last`) ─► Scanning, Backfilling or Newest ─► Following ◄─► Scanning or Backfilling, to catch up
 //! ```
 //!
-//! The view keeps changing during a scan. Say the first page is read at sequence number 40, and the last at 55. A key of the
-//! first page may have changed at 47. So the position after a scan is that of its oldest page, here 40, and the table follows the
-//! changes from there. A row may be sent twice, but none is missed.
+//! The view keeps changing during a scan. Say the first page is read at change 40, and the last at 55. A key of the first page
+//! may have changed at 47. So the position after a scan is that of its oldest page, here 40, and the table follows the changes
+//! from there. A row may be sent twice, but none is missed.
 //!
-//! A table with `last` starts each load in the state `Ranking`, and then scans or backfills only the keys that it has found.
-//! A stream loads in the state `Newest`, with one page. See "A table" in docs/internals/tables.md.
+//! For each message, the scheduler (`tables.rs`) calls `plan` and gets the page that it asks for. It then calls `advance` to move
+//! the position, and `message_head` for the flags. See "A table" in docs/internals/tables.md.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
 use super::ranking::{CHANGES_MAX, Ranking};
@@ -48,17 +55,34 @@ const RANGES_MAX: usize = 128;
 const OFFSET_MAX: u64 = (1 << 53) - 1;
 
 enum State {
-    /// Waits for a barrier, perhaps with the client's checkpoint.
+    /// The table waits for a barrier, perhaps with the client's checkpoint, and then starts a load. It returns here from any
+    /// state if the view reads a partition again, or if a partition that it lacks is back.
     Opening(Box<[u8]>),
-    /// `is_chasing` is set if the last page of changes was not the view's last.
-    Following {
-        is_chasing: bool,
-    },
-    /// `None` until the table may send. If it joined a ranking earlier, that would grow old while the table waits for credit.
+    /// The table sends the view's changes, until it falls too far behind. `is_chasing` is set if the last page left some unsent.
+    Following { is_chasing: bool },
+    /// The table waits for its ranking to finish. This is `None` until the table may send, because a ranking that it joined
+    /// earlier would grow old while the client's flow control holds it back.
     Ranking(Option<Rc<RefCell<Ranking>>>),
+    /// A stream loads the newest records. That takes one page, which ends this state.
     Newest(Newest),
+    /// The table sends the selection's rows from the view. The last page ends this state.
     Scanning(Box<Scan>),
+    /// The table sends rows that TypeScript reads from the logs. The last page ends this state.
     Backfilling(Box<Backfill>),
+}
+
+/// How far the table's latest load has come. The load outlasts the `State` that reads its rows, because the table must then also
+/// reach `goal`. A new load can start in any of these states.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Load {
+    /// The load replaces all of the client's rows. The next message says so with `is_reset`, which ends this state.
+    ResetPending,
+    /// The table waits for its barrier or sends rows, and its messages have `is_partial`. Reaching `goal` ends this state.
+    Running,
+    /// The client has the whole load. The first message with `is_live` ends this state.
+    Finished,
+    /// The table has been live since the load. With `last`, it may now load again instead of catching up. A load ends this state.
+    HasBeenLive,
 }
 
 struct Scan {
@@ -66,12 +90,13 @@ struct Scan {
     place: Place,
     /// The scan would miss rows if the view forgot a later change than this.
     forgotten_max: Sequence,
-    /// The position and the time of the page that was read first. A shared one can be older than those before it.
+    /// The position and the time of the page that was read first. A page that another table has read can be older than the pages
+    /// that were sent before it.
     oldest: Option<(Mark, u64)>,
     visited: Extent,
 }
 
-/// The offsets that are still to be read, by partition. The last is next.
+/// The offsets that a backfill or a ranking has yet to read, by partition. The last entry is read next.
 pub struct Unread(Vec<(u32, Range<Offset>)>);
 
 impl Unread {
@@ -114,9 +139,9 @@ struct Backfill {
     unread: Unread,
     until: Mark,
     started_ms: u64,
-    /// It starts at the beginning of the logs, so the client needs no tombstones.
+    /// Set if the backfill starts at the beginning of the logs, so that the client needs no tombstones.
     is_load: bool,
-    /// Compaction has used records after `until`, so the reads may have missed the keys of those.
+    /// Set if compaction may have removed a record because one after `until` replaces it. The backfill would then lack that key.
     is_overtaken: bool,
     /// The client knows the log starts up to this change.
     trimmed_at: Sequence,
@@ -131,8 +156,9 @@ pub struct BackfillRange {
     pub is_ranked: bool,
 }
 
+/// The progress of a client's request to be told when it has every write that was acknowledged before the request.
 #[derive(PartialEq, Eq)]
-enum Sync {
+enum SyncRequest {
     NotAsked,
     AwaitsBarrier,
     /// The topic is a mirror, which must first have its source's writes up to this time.
@@ -141,14 +167,14 @@ enum Sync {
     AwaitsRows,
 }
 
-/// What a table needs for its next message.
+/// What a table needs for its next message. `Read` is a backfill's read by TypeScript, and `Ranking` is a call of `rank`.
 pub enum Need {
     Barrier,
     Nothing,
     Page(Query),
     Read,
     Ranking,
-    /// The page that it has already.
+    /// The table has its page already.
     Send(Rc<Page>),
 }
 
@@ -156,20 +182,19 @@ pub struct Table {
     pub selection: Arc<Selection>,
     /// Set while the table loads the keys that a ranking has found.
     ranked: Option<Arc<Selection>>,
+    /// With `last`, the client has every row whose rank (timestamp, partition, offset) is at least this.
     floor: Rank,
     /// Where a scan of the view starts.
     pub first_place: Place,
-    /// Set for a stream: the records that its next load has, and how many its later loads have.
+    /// Set for a stream. It has the records that the next load wants, and the number of records for each later load.
     stream: Option<(Newest, usize)>,
     /// Set if the client must not see the past: it gets nothing that was replaced or deleted up to this change.
     past_until: Option<Sequence>,
-    /// A table with `last` may load again instead of catching up, if it has been live since its last load.
-    may_skip: bool,
     state: State,
     position: Mark,
     /// The table must reach this change before it has loaded, or is synced.
     goal: Sequence,
-    /// Set after compaction has overtaken a backfill: this barrier has the missing records, and will be the goal.
+    /// Set after a backfill with `is_overtaken`. This barrier covers the missing records, and sets `goal` once it is reached.
     goal_barrier: Option<u64>,
     /// The table is not live before this change. The earlier ones may be of any age, because the view was stale or this thread
     /// stalled.
@@ -178,23 +203,23 @@ pub struct Table {
     newest_sent: Sequence,
     /// The number of the barrier that the table needs.
     barrier: u64,
-    sync: Sync,
-    /// The view's version when the table loaded.
+    sync: SyncRequest,
+    /// The view's version when the load started. The view raises it to make all its tables load again.
     version: u64,
-    is_loading: bool,
-    /// The table has loaded while a partition was unavailable. It is stale, and loads again when the partition is back.
-    is_provisional: bool,
+    load: Load,
+    /// Set if a load or a backfill has left out an unavailable partition. The table is stale, and loads again when that is back.
+    lacks_partition: bool,
     /// Set while the table has changes to send: the last time at which it had none.
     behind_since_ms: Option<u64>,
     /// The number and bytes of the selection's rows at the last scan. They decide when to scan, and whether to send checkpoints.
     extent: Extent,
-    /// A page that waits for the outlet.
+    /// A page that is ready, but that the connection could not take yet.
     held: Option<Rc<Page>>,
-    must_reset: bool,
     checkpoint_due_ms: u64,
-    /// The flags of the last message.
-    was_partial: bool,
-    was_live: bool,
+    /// The `is_partial` and `is_live` flags of the last message. They are independent: a live table is partial while it
+    /// backfills.
+    told_partial: bool,
+    told_live: bool,
 }
 
 impl Table {
@@ -207,7 +232,6 @@ impl Table {
             first_place: Place::default(),
             stream: None,
             past_until: None,
-            may_skip: false,
             state: State::Opening(checkpoint.into()),
             position: Mark::default(),
             goal: Sequence::default(),
@@ -215,27 +239,27 @@ impl Table {
             live_from: Sequence::default(),
             newest_sent: Sequence::default(),
             barrier: u64::MAX,
-            sync: Sync::NotAsked,
+            sync: SyncRequest::NotAsked,
             version: 0,
-            is_loading: true,
-            is_provisional: false,
+            load: Load::Running,
+            lacks_partition: false,
             behind_since_ms: None,
             extent: Extent::default(),
             held: None,
-            must_reset: false,
             checkpoint_due_ms: 0,
-            was_partial: true,
-            was_live: false,
+            told_partial: true,
+            told_live: false,
         }
     }
 
-    /// Call it before `sync`. The checkpoint is dropped, because resuming from it would name the keys that were deleted since.
+    /// Hides replaced values and deleted keys from the client. Call it before `sync`. The checkpoint is dropped, because resuming
+    /// from it would name the keys that were deleted since.
     pub fn hide_past(&mut self) {
         (self.past_until, self.state) = (Some(Sequence::default()), State::Opening(Box::default()));
     }
 
-    /// Call it before `sync`. A stream shares no page from before its barrier, which would start earlier than its client has
-    /// asked.
+    /// Makes the table a stream. Call it before `sync`. A stream hides the past too, because a page from before its barrier would
+    /// start earlier than its client has asked.
     pub fn make_stream(&mut self, first: Newest, later_count: usize) {
         self.stream = Some((first, later_count));
         self.hide_past();
@@ -247,7 +271,7 @@ impl Table {
 
     pub fn sync(&mut self, barrier: u64) {
         self.barrier = barrier;
-        self.sync = Sync::AwaitsBarrier;
+        self.sync = SyncRequest::AwaitsBarrier;
     }
 
     pub fn catch_up_with(&mut self, sequence: Sequence) {
@@ -259,12 +283,12 @@ impl Table {
     }
 
     pub fn awaits_barrier(&self) -> bool {
-        let awaits_sync = matches!(self.sync, Sync::AwaitsBarrier | Sync::AwaitsSource(_));
+        let awaits_sync = matches!(self.sync, SyncRequest::AwaitsBarrier | SyncRequest::AwaitsSource(_));
         awaits_sync || self.goal_barrier.is_some() || matches!(self.state, State::Opening(_))
     }
 
     pub fn is_loading(&self) -> bool {
-        self.is_loading
+        matches!(self.load, Load::ResetPending | Load::Running)
     }
 
     /// The selection that the next page is read with.
@@ -272,7 +296,7 @@ impl Table {
         self.ranked.as_ref().unwrap_or(&self.selection)
     }
 
-    /// Whether the table has every selected change up to `due`, and is not in the middle of anything.
+    /// Returns true if the table has sent every selected change up to `due`, and is not loading or catching up.
     pub fn is_settled(&self, due: Sequence) -> bool {
         self.has_reached_goal() && self.position.sequence >= due.max(self.live_from)
     }
@@ -285,42 +309,43 @@ impl Table {
 
     /// Called for an idle table, when nothing that it has selected has changed up to `mark`.
     pub fn skip_to(&mut self, mark: &Mark) {
+        assert!(matches!(self.state, State::Following { is_chasing: false }), "a table skips changes only when it is idle");
         if mark.sequence >= self.position.sequence {
             self.position = mark.clone();
         }
     }
 
-    /// `due` is the change that the table's audience is to reach.
+    /// Changes the state if the view calls for it, and returns what the next message needs. The table is to reach change `due`.
     pub fn plan(&mut self, view: &View, due: Sequence, now_ms: u64) -> Need {
         let barriers = &view.barriers;
-        let is_outdated = self.version != view.version() || (self.is_provisional && barriers.unavailable().is_empty());
+        let is_outdated = self.version != view.version() || (self.lacks_partition && barriers.unavailable().is_empty());
         if is_outdated && !matches!(self.state, State::Opening(_)) {
             self.state = State::Opening(Box::default());
-            self.is_loading = true;
+            self.load = Load::Running;
         }
         if let State::Opening(checkpoint) = &self.state {
             // A stream's start must be known in every partition.
             if self.stream.map_or(barriers.reached(), |_| barriers.confirmed()).number < self.barrier {
                 return Need::Barrier;
             }
-            self.is_provisional = barriers.confirmed().number < self.barrier;
+            self.lacks_partition = barriers.confirmed().number < self.barrier;
             let offsets = checkpoint::decode(checkpoint, self.fingerprint(view), view.offsets());
-            self.load(view, offsets.filter(|_| !self.is_provisional).map(Offsets::from), now_ms);
+            self.start_load(view, offsets.filter(|_| !self.lacks_partition).map(Offsets::from), now_ms);
         }
         let confirmed = barriers.confirmed();
-        if self.sync == Sync::AwaitsBarrier && !self.is_provisional && confirmed.number >= self.barrier {
-            self.sync = Sync::AwaitsSource(confirmed.started_ms);
+        if self.sync == SyncRequest::AwaitsBarrier && !self.lacks_partition && confirmed.number >= self.barrier {
+            self.sync = SyncRequest::AwaitsSource(confirmed.started_ms);
         }
         let covers = |asked_ms| confirmed.number > 0 && confirmed.source_ms.is_none_or(|source_ms| source_ms >= asked_ms);
-        if matches!(self.sync, Sync::AwaitsSource(asked_ms) if covers(asked_ms)) {
-            self.sync = Sync::AwaitsRows;
+        if matches!(self.sync, SyncRequest::AwaitsSource(asked_ms) if covers(asked_ms)) {
+            self.sync = SyncRequest::AwaitsRows;
             self.goal = self.goal.max(confirmed.sequence);
         }
         if let Some(number) = self.goal_barrier.filter(|_| self.held.is_none()) {
             if barriers.reached().number < number {
                 return Need::Barrier;
             }
-            self.is_provisional |= barriers.confirmed().number < number;
+            self.lacks_partition |= barriers.confirmed().number < number;
             (self.goal, self.goal_barrier) = (barriers.reached().sequence, None);
         }
         if self.held.is_none() && self.is_settled(due) {
@@ -353,17 +378,19 @@ impl Table {
         }
     }
 
+    /// Switches to a scan, a backfill or a new load if the view lacks the table's next changes, or if that way is shorter.
     fn choose_source(&mut self, view: &View, now_ms: u64) {
         let forgotten = view.forgotten();
         let changes_count = view.head().sequence.0 - self.position.sequence.0;
-        if self.may_skip && self.lag_ms(now_ms) > STALE_ABOVE_MS && changes_count > CHANGES_MAX + self.selection.last as u64 {
-            self.load(view, None, now_ms);
+        let may_skip = self.load == Load::HasBeenLive && self.selection.last > 0;
+        if may_skip && self.lag_ms(now_ms) > STALE_ABOVE_MS && changes_count > CHANGES_MAX + self.selection.last as u64 {
+            self.start_load(view, None, now_ms);
         }
         if let State::Scanning(scan) = &self.state {
             match scan.wanted {
                 Wanted::ChangedAfter(_) if forgotten > scan.forgotten_max => self.state = State::Following { is_chasing: false },
                 Wanted::ChangedAfter(_) => {}
-                _ if forgotten > scan.forgotten_max || !view.is_complete() => self.load(view, None, now_ms),
+                _ if forgotten > scan.forgotten_max || !view.is_complete() => self.start_load(view, None, now_ms),
                 _ => {}
             }
         }
@@ -373,34 +400,33 @@ impl Table {
         if let Some((_, count)) = self.stream {
             // Its client keeps only that many records, so the others are skipped like the replaced values of a table.
             if since < forgotten || (has_chased_long && view.head().sequence.0 - since.0 > count as u64) {
-                self.load(view, None, now_ms);
+                self.start_load(view, None, now_ms);
             }
             return;
         }
         // A table that has joined an older ranking is at a position before its own start. The log from there would show it the
         // past.
         if since < forgotten && (view.is_complete() || self.past_until > Some(since)) {
-            self.load(view, None, now_ms);
+            self.start_load(view, None, now_ms);
         } else if since < forgotten {
-            self.backfill(view, Some(Arc::clone(&self.position.offsets)), view.exact_head(), now_ms);
+            self.start_backfill(view, Some(Arc::clone(&self.position.offsets)), view.exact_head(), now_ms);
         } else if has_chased_long || changes_count > self.extent.count as u64 {
-            self.scan(Wanted::ChangedAfter(since), since);
+            self.start_scan(Wanted::ChangedAfter(since), since);
         }
     }
 
     /// Starts to send all rows, or those from the offsets of a checkpoint.
-    fn load(&mut self, view: &View, from: Option<Offsets>, now_ms: u64) {
+    fn start_load(&mut self, view: &View, from: Option<Offsets>, now_ms: u64) {
+        assert!(from.is_none() || self.past_until.is_none(), "a table that hides the past has no checkpoint");
         let from = from.filter(|offsets| self.selection.last == 0 && (!view.is_complete() || view.has_changes_from(offsets)));
         self.version = view.version();
         (self.goal, self.goal_barrier) = (view.barriers.reached().sequence, None);
         self.past_until = self.past_until.and(Some(self.goal));
-        self.is_loading = true;
         self.held = None;
         self.ranked = None;
-        self.may_skip = false;
         self.checkpoint_due_ms = 0;
-        // A provisional load lacks the rows of some partitions, so the client keeps the ones that it has.
-        self.must_reset = from.is_none() && !self.is_provisional;
+        // If the load lacks a partition, the client keeps the rows that it has.
+        self.load = if from.is_none() && !self.lacks_partition { Load::ResetPending } else { Load::Running };
         self.extent = Extent { count: 0, size: if from.is_some() { CHECKPOINT_SIZE_MIN } else { 0 } };
         if let Some((newest, later_count)) = &mut self.stream {
             self.state = State::Newest(*newest);
@@ -409,13 +435,14 @@ impl Table {
         }
         match from {
             _ if self.selection.last > 0 => self.state = State::Ranking(None),
-            _ if !view.is_complete() => self.backfill(view, from, view.exact_head(), now_ms),
-            Some(offsets) => self.scan(Wanted::WrittenFrom(offsets), view.forgotten()),
-            None => self.scan(Wanted::Values, Sequence(u64::MAX)),
+            _ if !view.is_complete() => self.start_backfill(view, from, view.exact_head(), now_ms),
+            Some(offsets) => self.start_scan(Wanted::WrittenFrom(offsets), view.forgotten()),
+            None => self.start_scan(Wanted::Values, Sequence(u64::MAX)),
         }
     }
 
-    /// Advances the table's ranking, which may be the audience's `newest`. Returns the cost, or `None` if it needs a read.
+    /// Does the next part of the table's ranking. `newest` is the latest ranking of the tables with this selection, which this
+    /// one joins if it can. Returns the cost of the work, or `None` if TypeScript must read the log for it.
     pub fn rank(&mut self, view: &View, newest: &mut Option<Rc<RefCell<Ranking>>>, hub: &Hub, now_ms: u64) -> Option<usize> {
         let State::Ranking(own) = &mut self.state else { unreachable!("the table has asked for a ranking") };
         let shared = own.take().filter(|ranking| ranking.borrow().is_valid(view)).unwrap_or_else(|| {
@@ -428,27 +455,27 @@ impl Table {
         let cost = ranking.step(view);
         let Some(found) = ranking.found.clone() else { return view.is_complete().then_some(cost) };
         (self.ranked, self.floor, self.goal) = (Some(found), ranking.floor, view.head().sequence);
-        self.is_provisional |= ranking.lacks_partition;
+        self.lacks_partition |= ranking.lacks_partition;
         if view.is_complete() {
             let (oldest, visited) = (Some((ranking.mark.clone(), 0)), Extent { count: ranking.visited_count, size: 0 });
             let scan =
                 Scan { wanted: Wanted::Values, place: Place::default(), forgotten_max: Sequence(u64::MAX), oldest, visited };
             self.state = State::Scanning(Box::new(scan));
         } else {
-            self.backfill(view, None, ranking.mark.clone(), now_ms);
+            self.start_backfill(view, None, ranking.mark.clone(), now_ms);
         }
         Some(cost)
     }
 
-    fn scan(&mut self, wanted: Wanted, forgotten_max: Sequence) {
+    fn start_scan(&mut self, wanted: Wanted, forgotten_max: Sequence) {
         let scan = Scan { wanted, place: self.first_place.clone(), forgotten_max, oldest: None, visited: Extent::default() };
         self.state = State::Scanning(Box::new(scan));
     }
 
-    fn backfill(&mut self, view: &View, from: Option<Offsets>, until: Mark, started_ms: u64) {
+    fn start_backfill(&mut self, view: &View, from: Option<Offsets>, until: Mark, started_ms: u64) {
         let (mut body, is_load) = (Vec::new(), from.is_none());
         if !is_load {
-            view.write_log_starts((!self.is_loading).then_some(self.position.sequence), &mut body);
+            view.write_log_starts((!self.is_loading()).then_some(self.position.sequence), &mut body);
         }
         let unread = Unread::new(view, &from.unwrap_or_default(), &until.offsets);
         let backfill = Backfill { unread, trimmed_at: until.sequence, until, started_ms, is_load, is_overtaken: false, body };
@@ -457,7 +484,7 @@ impl Table {
 
     // TypeScript reads for a backfill, and its result becomes the next page.
 
-    /// The next ranges to read, in order. Partitions that are unavailable are given up.
+    /// Returns the next ranges to read, in order. It leaves out the partitions that are unavailable.
     pub fn ranges(&mut self, view: &View) -> Vec<BackfillRange> {
         if let State::Ranking(Some(ranking)) = &self.state {
             let ranking = &mut *ranking.borrow_mut();
@@ -465,7 +492,7 @@ impl Table {
             return ranking.unread.ranges(view, true);
         }
         let State::Backfilling(backfill) = &mut self.state else { return Vec::new() };
-        self.is_provisional |= backfill.unread.skip_unavailable(view);
+        self.lacks_partition |= backfill.unread.skip_unavailable(view);
         // A record that is skipped below may have replaced a row that the client has.
         view.write_log_starts(Some(std::mem::replace(&mut backfill.trimmed_at, view.head().sequence)), &mut backfill.body);
         self.held.as_ref().map_or_else(|| backfill.unread.ranges(view, false), |_| Vec::new())
@@ -476,13 +503,14 @@ impl Table {
         if let State::Ranking(Some(ranking)) = &self.state {
             ranking.borrow_mut().add_records(partition, latest);
         }
+        let is_loading = self.is_loading();
         let State::Backfilling(backfill) = &mut self.state else { return 0 };
         backfill.is_overtaken |= latest.replaced_below > offset_in(&backfill.until.offsets, partition);
         let old_size = backfill.body.len();
         latest.records().for_each(|(key, record)| backfill.body.extend_from_slice(&row_of(partition, Some(key), &record)));
         let size = backfill.body.len() - old_size;
         log_start.into_iter().for_each(|offset| write_log_start(partition, offset.0, &mut backfill.body));
-        self.extent.size += if self.is_loading { size } else { 0 };
+        self.extent.size += if is_loading { size } else { 0 };
         assert!(backfill.unread.advance(partition, latest.start(), latest.next()), "the ranges are read in order");
         size
     }
@@ -491,7 +519,7 @@ impl Table {
     pub fn restart_range(&mut self) {
         // Only a load can read the beginning without showing the past.
         if self.past_until.is_some() && matches!(&self.state, State::Backfilling(backfill) if !backfill.is_load) {
-            (self.state, self.is_loading) = (State::Opening(Box::default()), true);
+            (self.state, self.load) = (State::Opening(Box::default()), Load::Running);
         }
         let State::Backfilling(backfill) = &mut self.state else { return };
         let Some((partition, range)) = backfill.unread.0.last_mut() else { return };
@@ -499,30 +527,35 @@ impl Table {
         range.start = Offset(0);
     }
 
-    /// Returns the cost of making the page.
+    /// Turns what has been read into the next page, and returns the cost of that work.
     pub fn end_read(&mut self) -> usize {
+        let (selection, may_compress) = (self.source().id, self.is_loading());
         let (State::Backfilling(backfill), None) = (&mut self.state, &self.held) else { return 0 };
-        let mut draft = Draft::new(std::mem::take(&mut backfill.body), backfill.until.clone());
+        let mut draft = Draft::new(std::mem::take(&mut backfill.body), backfill.until.clone(), selection);
         draft.covers.has_more = !backfill.unread.is_empty();
-        let (page, cost) = draft.finish(self.is_loading, backfill.started_ms);
+        let (page, cost) = draft.finish(may_compress, backfill.started_ms);
         self.held = Some(Rc::new(page));
         cost
     }
 
     // Sending.
 
-    /// The page cannot be sent yet. No memory budget counts it, so it is dropped before a long wait, unless a backfill read it.
+    /// Keeps a page that cannot be sent yet. No memory limit counts it, so it is dropped before a long wait and read again later.
+    /// A backfill's page is always kept, because the backfill has already moved past it.
     pub fn hold(&mut self, page: Rc<Page>, is_wait_long: bool) {
         self.held = (!is_wait_long || matches!(self.state, State::Backfilling(_))).then_some(page);
     }
 
-    /// Whether a page that was read for another table has no older rows than this one's client shows.
+    /// Returns true if a page, perhaps read for another table, is recent enough. A load must not show a hidden past, and a later
+    /// page must not replace the client's rows with older ones.
     pub fn may_share(&self, page: &Page) -> bool {
-        page.covers.read_at >= if self.is_loading { self.past_until.unwrap_or_default() } else { self.newest_sent }
+        page.covers.read_at >= if self.is_loading() { self.past_until.unwrap_or_default() } else { self.newest_sent }
     }
 
     /// Moves past a page that is being sent.
-    pub fn advance(&mut self, Page { covers, read_ms, .. }: &Page) {
+    pub fn advance(&mut self, page @ Page { covers, read_ms, .. }: &Page) {
+        assert_eq!(covers.selection, self.source().id, "a page is sent only for the selection that it was read with");
+        assert!(self.may_share(page), "a page has no rows that are too old for its table");
         let mut oldest = (covers.position.clone(), *read_ms);
         self.newest_sent = self.newest_sent.max(covers.read_at);
         match &mut self.state {
@@ -551,7 +584,7 @@ impl Table {
     }
 
     /// Called when nothing more is due.
-    pub fn rest(&mut self) {
+    pub fn clear_lag(&mut self) {
         self.behind_since_ms = None;
     }
 
@@ -561,8 +594,8 @@ impl Table {
 
     fn is_live(&self, Freshness { is_fresh, now_ms, .. }: Freshness) -> bool {
         let lag_ms = self.lag_ms(now_ms);
-        let keeps_up = if self.was_live { lag_ms <= BLOCKED_MS_MAX } else { lag_ms < LIVE_BELOW_MS && self.has_reached_goal() };
-        is_fresh && keeps_up && !self.must_catch_up() && !self.is_loading && !self.is_provisional
+        let keeps_up = if self.told_live { lag_ms <= BLOCKED_MS_MAX } else { lag_ms < LIVE_BELOW_MS && self.has_reached_goal() };
+        is_fresh && keeps_up && !self.must_catch_up() && !self.is_loading() && !self.lacks_partition
     }
 
     fn fingerprint(&self, view: &View) -> u64 {
@@ -570,60 +603,62 @@ impl Table {
     }
 
     /// Returns the head of the message for a body, or `None` if there is no body and nothing to tell.
-    pub fn head(&mut self, view: &View, has_body: bool, freshness: Freshness) -> Option<RowsHead> {
-        let is_settled = self.has_reached_goal();
-        let has_loaded = is_settled && std::mem::take(&mut self.is_loading);
-        let lacks_rows = self.goal_barrier.is_some() || (self.was_partial && self.position.sequence < self.goal);
-        let is_partial = self.is_loading || lacks_rows || matches!(self.state, State::Backfilling(_));
-        let is_synced = is_settled && self.sync == Sync::AwaitsRows && !self.is_provisional;
+    pub fn message_head(&mut self, view: &View, has_body: bool, freshness: Freshness) -> Option<RowsHead> {
+        let is_at_goal = self.has_reached_goal();
+        let (is_reset, has_loaded) = (self.load == Load::ResetPending, is_at_goal && self.is_loading());
+        self.load = if has_loaded { Load::Finished } else { self.load };
+        let lacks_rows = self.goal_barrier.is_some() || (self.told_partial && self.position.sequence < self.goal);
+        let is_partial = self.is_loading() || lacks_rows || matches!(self.state, State::Backfilling(_));
+        let is_synced = is_at_goal && self.sync == SyncRequest::AwaitsRows && !self.lacks_partition;
         let is_live = self.is_live(freshness);
-        if !(has_body || has_loaded || is_synced || is_live != self.was_live || (self.was_partial && !is_partial)) {
+        if !(has_body || has_loaded || is_synced || is_live != self.told_live || (self.told_partial && !is_partial)) {
             return None;
         }
         if is_synced {
-            self.sync = Sync::NotAsked;
+            self.sync = SyncRequest::NotAsked;
         }
         let is_large = self.extent.size >= CHECKPOINT_SIZE_MIN && self.selection.last == 0;
         let mut checkpoint = Vec::new();
-        if is_settled
+        if is_at_goal
             && is_large
-            && !self.is_provisional
+            && !self.lacks_partition
             && self.version == view.version()
             && freshness.now_ms >= self.checkpoint_due_ms
         {
             self.checkpoint_due_ms = freshness.now_ms + CHECKPOINT_EVERY_MS;
             checkpoint = checkpoint::encode(self.fingerprint(view), &self.position.offsets);
         }
-        self.was_partial = is_partial;
-        let (is_reset, lacks_keys) = (std::mem::take(&mut self.must_reset), has_loaded && view.lacks_keys());
+        self.told_partial = is_partial;
+        self.load = if self.load == Load::ResetPending { Load::Running } else { self.load };
         Some(RowsHead {
             is_reset,
             is_synced,
             checkpoint,
-            lacks_keys,
+            lacks_keys: has_loaded && view.lacks_keys(),
             floor: has_loaded.then_some(self.floor),
             ..self.status(is_live, freshness)
         })
     }
 
-    /// Returns a message for a table that is stale, but whose client takes it for live.
+    /// Returns a message if the table is stale, but its client was last told that it is live.
     pub fn become_stale(&mut self, freshness: Freshness) -> Option<RowsHead> {
-        (self.was_live && !self.is_live(freshness)).then(|| self.status(false, freshness))
+        (self.told_live && !self.is_live(freshness)).then(|| self.status(false, freshness))
     }
 
     fn status(&mut self, is_live: bool, freshness: Freshness) -> RowsHead {
-        self.was_live = is_live;
-        self.may_skip |= is_live && self.selection.last > 0;
+        assert!(!is_live || (freshness.is_fresh && !self.must_catch_up() && !self.is_loading()), "a live table is current");
+        self.told_live = is_live;
+        self.load = if is_live { Load::HasBeenLive } else { self.load };
         let lag_ms = if is_live { 0 } else { freshness.lag_ms.max(self.lag_ms(freshness.now_ms)) };
-        RowsHead { is_partial: self.was_partial, is_live, lag_ms, ..RowsHead::default() }
+        RowsHead { is_partial: self.told_partial, is_live, lag_ms, ..RowsHead::default() }
     }
 }
 
-/// Whether the view is current.
+/// Whether the view has a recent confirmed barrier, as far as this thread has seen.
 #[derive(Clone, Copy)]
 pub struct Freshness {
     pub is_fresh: bool,
-    /// 0 if the view has never been current.
+    /// How long ago the view was last known to be current, or 0 if it never was.
     pub lag_ms: u64,
     pub now_ms: u64,
 }

@@ -1,22 +1,36 @@
 //! Owns one thread's tables, and schedules their messages and their connections' heartbeats.
 //!
-//! A change reaches a client in three steps:
+//! A *table* keeps a client's copy of some keys of a topic (its *selection*) up to date. It *loads* the rows that exist, and then
+//! sends the changes, one *page* per message. `state.rs` decides what a table sends, and this file decides when. A thread may
+//! have thousands of tables, so a change must cost nothing for the tables that do not select it.
 //!
-//! 1. The view wakes this thread, and `advance` collects the audiences that have changes. An audience is the tables of this
-//!    thread that have the same view and selection.
-//! 2. Once the audience's interval has passed, `distribute` queues those of its tables that were idle.
-//! 3. `step` sends one message of one table. The table is queued again until it has caught up, and is then idle.
+//! - The *view* is the node's copy in memory of each key's latest record. It numbers its changes, and all threads share it. Each
+//!   thread that uses it is a *member*, and the first is the *host*, which feeds it from the partitions.
+//! - An *audience* is the tables of this thread that have the same view and selection.
+//! - A *barrier* asks the leaders where their logs end, and is *reached* once the view has read that far. The view is *fresh*
+//!   while its last barrier is recent. A table that keeps up with a fresh view is *live*, and any other is *stale*.
+//! - A *backfill* reads rows from the log, in TypeScript, because the view has no memory for them.
+//! - An *outlet* is a client's connection, and *credit* is the bytes that the client is ready to receive. A `Pass` is one call of
+//!   `Cursors::run`, with its budget of work. *Costs* are in the units of that budget.
+//!
+//! Say an audience has 1,000 idle tables at change 40, and changes 41 and 43 match its selection:
+//!
+//! 1. Change 41 wakes this thread, and `poll_view` learns that the audience has changes.
+//! 2. Once the selection's minimum interval between messages has passed, `distribute` notes that the view is at 43, and queues
+//!    the 1,000 tables.
+//! 3. `step` sends one message of one table. The first table encodes the page from 40 to 43, and the other 999 send the same
+//!    bytes. A table is queued again until it has reached 43, and is then idle.
 //!
 //! Work is done in the order in which it becomes due, with one exception. A load that needs more than one page continues from a
 //! second queue, oldest table first. Say 1,000 clients each load 100 pages. With round-robin scheduling, all of them would finish
 //! only near the end. With the second queue they finish one after the other, and the changes of other tables do not wait for
 //! them.
 
-use super::follower::Follower;
 use super::pages::{Draft, Page, PageCache, PageName, Place, Query, Wanted};
 use super::ranking::Ranking;
 use super::state::{BackfillRange, Freshness, LIVE_BELOW_MS, Need, STALE_ABOVE_MS, Table};
 use super::view::{PartitionEnds, View};
+use super::view_writer::ViewWriter;
 use super::views::{SharedView, ViewName, ViewStatus};
 use super::{Newest, Sequence};
 use crate::protocol::websocket::{RowsHead, encode_heartbeat, encode_rows_head};
@@ -34,7 +48,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A thread sends about 1,000 heartbeats a second, within these intervals.
+/// The shortest and the longest interval between a connection's heartbeats. Within these, a thread sends about 1,000 a second.
 const HEARTBEAT_MS: (u64, u64) = (1000, 5000);
 /// Timers are due at multiples of these, so that many share a wake-up.
 const HEARTBEAT_TICK_MS: u64 = 100;
@@ -45,11 +59,12 @@ const MESSAGE_COST: usize = 24;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
+    /// Sends the table's next message.
     Step(CursorId),
     /// Tells the client if the table has become stale, even while the table waits for credit.
     Check(CursorId),
     /// The view has woken this thread, for example because it has changes or has reached a barrier.
-    Advance(ViewId),
+    PollView(ViewId),
     /// The view's last barrier may have become too old.
     Expire(ViewId),
     /// The interval of an audience, named by its selection, has passed.
@@ -63,30 +78,32 @@ struct Audience {
     tables: FxHashSet<CursorId>,
     /// The tables that have reached `due`, and wait for the next changes.
     idle: FxHashSet<CursorId>,
+    /// The change that the tables are to reach. It is the view's last change when `distribute` last queued them.
     due: Sequence,
-    /// The earliest time for the next changes.
+    /// The time before which no further changes are distributed, because of the selection's interval.
     earliest_ms: u64,
-    /// There are further changes, which wait for a table to become idle.
+    /// Set if there are changes after `due`, and no table was idle to send them. The next table that becomes idle starts that.
     has_changes: bool,
-    /// The newest ranking, if the selection has `last`.
+    /// If the selection wants only its `last` newest rows, this is the latest search for their keys, which the tables share.
     ranking: Option<Rc<RefCell<Ranking>>>,
 }
 
-/// This thread's part in a view.
+/// What this thread keeps for one view.
 struct Member {
     view: Arc<SharedView>,
     id: u64,
     /// Set if this thread is the host.
     hub: Option<Arc<Hub>>,
-    /// By selection.
+    /// The audiences, by the ID of their selection.
     audiences: FxHashMap<u64, Audience>,
-    /// The tables that wait for a barrier after `reached_number`.
+    /// The tables that wait for a barrier. They are woken when the view reaches a later one than `reached_number`.
     waiting: BTreeSet<CursorId>,
     reached_number: u64,
     is_fresh: bool,
-    /// When the last barrier that `advance` has seen becomes too old. Tables must catch up with a view that was stale before they
-    /// are live, so a newer barrier counts only once `advance` has seen it.
+    /// When the last barrier that `poll_view` has seen becomes too old. Tables must catch up with a view that was stale before
+    /// they are live, so a newer barrier counts only once `poll_view` has seen it.
     fresh_until_ms: u64,
+    /// Set while a `Work::Expire` is scheduled.
     has_timer: bool,
     /// All tables are woken when one of these changes: `is_fresh`, the view's version, or whether a partition is unavailable.
     conditions: (bool, u64, bool),
@@ -109,17 +126,20 @@ impl Drop for Member {
     }
 }
 
+/// A table, with what the scheduler keeps for it.
 struct Entry {
     table: Table,
     view: ViewId,
     subscription: SubscriptionId,
     outlet: OutletId,
+    /// The client's own ID for the table, which its messages carry.
     number: u32,
-    /// Whether the table is in a queue or a wait list, or TypeScript is reading for it.
-    is_listed: bool,
-    /// TypeScript has just found send memory for the table, so its next page may exceed what is free.
+    /// Set while the table is in a queue, waits for its outlet or for credit, or TypeScript reads for it. Waking it does nothing
+    /// then.
+    is_scheduled: bool,
+    /// Set when TypeScript has just waited for send memory on the table's behalf, so that its next page may exceed what is free.
     may_overdraw: bool,
-    /// Work for the table that its client has not been charged with.
+    /// The cost of work for the table that has not been charged to its client yet.
     cost: usize,
 }
 
@@ -136,16 +156,16 @@ pub struct Tables {
     entries: FxHashMap<CursorId, Entry>,
     connections: FxHashMap<OutletId, Connection>,
     queue: VecDeque<Work>,
-    /// TypeScript's ids rise, so the oldest table is first.
+    /// The second queue, with the tables that are loading. TypeScript assigns rising IDs, so the oldest table is first.
     loads: BTreeSet<CursorId>,
     timers: BTreeSet<(u64, Work)>,
     pages: PageCache,
 }
 
 impl Tables {
-    // Views. Each outlives its tables and its followers.
+    // Views. TypeScript closes a view only after its tables and the feeds of its partitions.
 
-    /// Returns true if this thread is the view's host.
+    /// Makes this thread a member of a view, which is created if need be. Returns true if this thread is its host.
     pub(in crate::push) fn open_view(&mut self, id: ViewId, name: ViewName, env: &Environment, inbox: &Arc<Inbox>) -> bool {
         let member = env.hub.new_id();
         let (view, is_host) = env.hub.views.open(name, env.settings.latest_values_size_max, |view| {
@@ -168,9 +188,9 @@ impl Tables {
         }
     }
 
-    pub(in crate::push) fn follower(&self, id: ViewId, partition: u32, env: &Environment) -> Follower {
+    pub(in crate::push) fn view_writer(&self, id: ViewId, partition: u32, env: &Environment) -> ViewWriter {
         let (view, hub) = (Arc::clone(&self.members[&id].view), Arc::clone(&env.hub));
-        Follower { view, partition, hub, memory_size: env.settings.latest_values_size_max }
+        ViewWriter { view, partition, hub, memory_size: env.settings.latest_values_size_max }
     }
 
     pub(in crate::push) fn status(&self, id: ViewId, env: &Environment) -> ViewStatus {
@@ -185,6 +205,8 @@ impl Tables {
         self.members[&id].view.with(|view| view.barriers.start(now_ms));
     }
 
+    /// Gives the view the leaders' answers for the running barrier. Returns true if some partitions were waiting for them to know
+    /// where to read. `logs` is a hash that changes when a log may have lost records.
     pub(in crate::push) fn end_barrier(&self, id: ViewId, logs: u64, ends: &[Option<PartitionEnds>]) -> bool {
         self.members[&id].view.with(|view| {
             view.logs = logs;
@@ -192,12 +214,13 @@ impl Tables {
         })
     }
 
+    /// Makes the view drop a partition's rows and read it again. With `gives_up`, the view skips to the end of the log instead.
     pub fn reload(&self, id: ViewId, partition: u32, gives_up: bool) {
         self.members[&id].view.with(|view| view.reload(partition, gives_up));
     }
 
     pub fn wake_view(&mut self, id: ViewId) {
-        self.queue.push_front(Work::Advance(id));
+        self.queue.push_front(Work::PollView(id));
     }
 
     // Tables.
@@ -221,14 +244,14 @@ impl Tables {
         self.connections.entry(of.outlet).or_default().tables.push(id);
         let (table, outlet, number) = (Table::new(selection, checkpoint), of.outlet, of.number);
         self.entries
-            .insert(id, Entry { table, view, subscription, outlet, number, is_listed: false, may_overdraw: false, cost: 0 });
+            .insert(id, Entry { table, view, subscription, outlet, number, is_scheduled: false, may_overdraw: false, cost: 0 });
     }
 
     pub fn hide_past(&mut self, id: CursorId) {
         self.entries.get_mut(&id).expect("the table is open").table.hide_past();
     }
 
-    /// For one page of a listing. The table may leave out the keys up to this one.
+    /// Lets the table leave out the keys up to this one. A listing of keys uses this to continue after its previous page.
     pub fn start_after(&mut self, id: CursorId, key: &[u8]) {
         self.entries.get_mut(&id).expect("the table is open").table.first_place = Place::after(key);
     }
@@ -237,6 +260,7 @@ impl Tables {
         self.entries.get_mut(&id).expect("the table is open").table.make_stream(first, later_count);
     }
 
+    /// Asks for a new barrier. The table tells its client once it has sent everything that the barrier covers.
     pub fn sync(&mut self, id: CursorId) {
         let entry = self.entries.get_mut(&id).expect("the table is open");
         let member = self.members.get_mut(&entry.view).expect("the view is open");
@@ -271,7 +295,7 @@ impl Tables {
         self.entries.get(&id).map(|entry| entry.subscription)
     }
 
-    // These answer `Event::TableRead`. See the methods of `Table`.
+    // TypeScript calls these while it reads the log for a table, after `Event::TableRead`. See the methods of `Table`.
 
     pub fn source_of(&self, id: CursorId) -> &Arc<Selection> {
         self.entries[&id].table.source()
@@ -303,7 +327,7 @@ impl Tables {
 
     // Running.
 
-    /// Continues a table that has been in a wait list.
+    /// Queues a table that has waited for its outlet, for credit or for a read.
     pub fn resume(&mut self, id: CursorId) {
         self.queue.push_back(Work::Step(id));
     }
@@ -347,17 +371,20 @@ impl Tables {
                     .into_iter()
                     .for_each(|outlet| self.check(id, outlet, pass, env));
             }
-            Work::Advance(id) => self.advance(id, pass, env),
+            Work::PollView(id) => self.poll_view(id, pass, env),
             Work::Expire(id) => {
                 self.members.get_mut(&id).into_iter().for_each(|member| member.has_timer = false);
-                self.advance(id, pass, env);
+                self.poll_view(id, pass, env);
             }
             Work::Distribute(id, selection) => self.distribute(id, selection, pass.now.monotonic_ms),
             Work::Heartbeat(id) => outlets.get(&id).into_iter().for_each(|outlet| self.send_heartbeat(id, outlet, pass, env)),
         }
     }
 
-    fn advance(&mut self, id: ViewId, pass: &mut Pass<impl Host>, env: &mut Environment) {
+    /// Reads whether the view is fresh, whether it has reached a barrier, and which audiences have changes. Then wakes the tables
+    /// that these concern. On the host, it also asks TypeScript for wanted barriers, and removes rows that the logs no longer
+    /// have.
+    fn poll_view(&mut self, id: ViewId, pass: &mut Pass<impl Host>, env: &mut Environment) {
         let (Some(member), now_ms) = (self.members.get_mut(&id), pass.now.monotonic_ms) else { return };
         let mut woken = BTreeSet::new();
         let (due, is_changed, confirmed) = Arc::clone(&member.view).with(|view| {
@@ -366,13 +393,14 @@ impl Tables {
             } else if member.hub.is_some() {
                 env.events.extend(view.barriers.take_wanted().then_some(Event::BarrierWanted(id)));
                 if view.sweep(&mut pass.budget) {
-                    self.queue.push_back(Work::Advance(id));
+                    self.queue.push_back(Work::PollView(id));
                 }
             }
             let lag_ms_max = if member.is_fresh { STALE_ABOVE_MS } else { LIVE_BELOW_MS };
             member.is_fresh = view.barriers.lag_ms(now_ms).is_some_and(|lag_ms| lag_ms < lag_ms_max);
             let has_lapsed = member.is_fresh && now_ms >= member.fresh_until_ms;
             member.fresh_until_ms = view.barriers.confirmed().current_ms + STALE_ABOVE_MS;
+            assert!(!member.is_fresh || now_ms < member.fresh_until_ms, "a fresh view has a barrier of the last 2 s");
             if member.is_fresh && !std::mem::replace(&mut member.has_timer, true) {
                 self.timers.insert((member.fresh_until_ms, Work::Expire(id)));
             }
@@ -406,7 +434,8 @@ impl Tables {
         }
     }
 
-    /// Wakes an audience's idle tables for its changes. If none is idle, the view need not look for further changes meanwhile.
+    /// Wakes an audience's idle tables for its changes. If none is idle, the changes stay noted in the view, which does not wake
+    /// this thread again for that audience meanwhile.
     fn distribute(&mut self, id: ViewId, selection: u64, now_ms: u64) {
         let Some(Member { view, audiences, .. }) = self.members.get_mut(&id) else { return };
         let Some(audience) = audiences.get_mut(&selection) else { return };
@@ -437,10 +466,10 @@ impl Tables {
                 let audience = &member.audiences[&selection];
                 let is_idle = table.is_settled(audience.due);
                 if is_idle && !audience.has_changes {
-                    table.rest();
+                    table.clear_lag();
                 }
                 let body = page.map(|page| Rc::clone(&page.payload)).filter(|payload| payload.size > 0);
-                let head = member.view.with(|view| table.head(view, body.is_some(), member.freshness(view, now_ms)));
+                let head = member.view.with(|view| table.message_head(view, body.is_some(), member.freshness(view, now_ms)));
                 let (outlet, subscription) = (*outlet, *number);
                 if let Some(head) = head {
                     if !self.connections[&outlet].has_heartbeats {
@@ -461,7 +490,7 @@ impl Tables {
         let entry = self.entries.get_mut(&id).expect("the table is open");
         let member = self.members.get_mut(&view).expect("the view is open");
         sender.charge_matching(std::mem::take(&mut entry.cost) as f64);
-        entry.is_listed = next.is_some();
+        entry.is_scheduled = next.is_some();
         if entry.table.awaits_barrier() {
             member.waiting.insert(id);
         }
@@ -480,6 +509,7 @@ impl Tables {
         }
     }
 
+    /// Tells the client if its table has become stale. This needs no credit.
     fn check(&mut self, id: CursorId, outlet: &Outlet, pass: &mut Pass<impl Host>, env: &mut Environment) {
         let entry = self.entries.get_mut(&id).expect("the table is open");
         let member = &self.members[&entry.view];
@@ -496,7 +526,7 @@ impl Tables {
         }
     }
 
-    /// A heartbeat vouches for every table of the connection that is live, so all are checked first.
+    /// A client takes a heartbeat as proof that its live tables are still live, so all of them are checked before it is sent.
     fn send_heartbeat(&mut self, id: OutletId, outlet: &Outlet, pass: &mut Pass<impl Host>, env: &mut Environment) {
         let interval_ms = (self.connections.len() as u64).clamp(HEARTBEAT_MS.0, HEARTBEAT_MS.1);
         let connection = self.connections.get_mut(&id).expect("the outlet has had a table");
@@ -512,17 +542,19 @@ impl Tables {
 }
 
 fn wake(queue: &mut VecDeque<Work>, id: CursorId, entry: &mut Entry) {
-    if !std::mem::replace(&mut entry.is_listed, true) {
+    if !std::mem::replace(&mut entry.is_scheduled, true) {
         queue.push_back(Work::Step(id));
     }
 }
 
+/// Why a table cannot send now.
 enum Stop {
     Barrier,
     Refused(Refusal),
 }
 
-/// Returns the page that the table sends now, if it needs one. Its bytes have been taken from the credit and the quota.
+/// Returns the page that the table sends now, if it needs one. The page's bytes have already been taken from the client's credit
+/// and quota.
 fn next_page(
     id: CursorId,
     entry: &mut Entry,
@@ -543,8 +575,8 @@ fn next_page(
             return Err(Stop::Barrier);
         }
         // A backfill's page has already waited, before it was read. Its memory is not counted until it is in the socket's queue.
-        let has_had_turn = *may_overdraw && matches!(need, Need::Send(_));
-        if let Some(Err(refusal)) = (!has_had_turn).then(|| sender.wait_for_turn(pass, !matches!(need, Need::Nothing))) {
+        let has_waited = *may_overdraw && matches!(need, Need::Send(_));
+        if let Some(Err(refusal)) = (!has_waited).then(|| sender.wait_for_turn(pass, !matches!(need, Need::Nothing))) {
             if let Need::Send(page) = need {
                 table.hold(page, true);
             }
@@ -565,8 +597,7 @@ fn next_page(
             Need::Page(query) => {
                 let (selection, may_compress) = (table.source().id, table.is_loading());
                 let name = PageName { view: *view_id, version: view.version(), selection, query, may_compress };
-                let read =
-                    || Found::Draft(Draft::read(view, &table.source().filter, &name.query, pass.now.wall_ms), name.clone());
+                let read = || Found::Draft(Draft::read(view, table.source(), &name.query, pass.now.wall_ms), name.clone());
                 let shared = pages.get(&name, view, now_ms).filter(|page| table.may_share(page));
                 Ok(shared.map_or_else(read, |page| Found::Page(Some(page))))
             }

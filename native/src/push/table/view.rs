@@ -1,15 +1,23 @@
-//! A view: the latest rows of one topic, how far each partition has been read, and the selections that wait for changes.
+//! A *view* is a node's copy in memory of one topic, from which all its tables are served. A *table* keeps a client's copy of
+//! some keys (its *selection*) up to date. The view has the latest record of each key (its *row*), and gives each change a
+//! sequence number. The last one is its *head*. A view for *streams* keeps the newest records instead of rows (`recent.rs`).
 //!
-//! Each thread with tables of the topic is a *member*. The first is the *host*, which follows the partitions and runs the
-//! barriers. All members are woken when a barrier is reached.
+//! Each thread with tables of the topic is a *member*. The first is the *host*, which reads the partitions and runs the barriers.
+//! A *barrier* asks the leaders where their logs end, and is *reached* once the view has read that far. That wakes all members.
 //!
-//! A member is not woken for every record. Say a selection matches changes 41, 45 and 48. At 41, the view notes that the
-//! selection was unchanged until 40, and wakes its member. Changes 45 and 48 wake no thread. The member calls `take`, its tables
-//! read all changes after 40, and the next match wakes it again.
+//! Waking a member for every record would be too slow. Say a selection matches changes 41, 45 and 48. At 41, the view notes that
+//! the selection was unchanged until 40, and wakes its member. Changes 45 and 48 wake no thread. The member calls `take`, its
+//! tables read all changes after 40, and the next match wakes it again.
 //!
-//! Rows leave in three ways, apart from old tombstones (`rows.rs`). `trim` removes those below a new log start. `reload` removes
-//! those of a partition that must be read again. Both leave the work to `sweep`, which does it in slices, and no barrier is
-//! reached until it has finished. `shrink_by` frees memory, and makes the view incomplete. See "A view" in
+//! Rows leave in three ways, apart from old tombstones (`rows.rs`):
+//!
+//! - `trim` removes the rows below a new log start.
+//! - `reload` removes the rows of a partition that must be read again. Like `trim`, it leaves the work to `sweep`, which does a
+//!   little at a time. No barrier is reached until the sweep has finished.
+//! - `shrink_by` frees memory, and makes the view *incomplete*. It then keeps only recent changes that some table selects, and
+//!   tables *backfill*: they read their other rows from the log.
+//!
+//! A *cost* is an amount of work, in the units of `walk.rs`, and a `budget` is the cost that a call may spend. See "A view" in
 //! docs/internals/tables.md.
 
 use super::barriers::Barriers;
@@ -30,7 +38,7 @@ const ROW_COST: usize = 6;
 /// A selection that has a pending change leaves the filter index after this many further matches, plus one for each of its terms.
 /// Thousands of overlapping selections would otherwise make every record expensive.
 const SPARE_MATCHES: usize = 16;
-/// A sweep passes over this many rows of other partitions at a time.
+/// One step of a sweep skips at most this many rows of other partitions.
 const SKIPPED_ROWS_MAX: usize = 32;
 /// An incomplete view takes at most this fraction of the memory for all views.
 const INCOMPLETE_DIVISOR: usize = 8;
@@ -75,24 +83,26 @@ struct Partition {
 }
 
 impl Partition {
-    /// The offset below which the view has the latest record of every key, if there is one.
+    /// Returns the offset below which the view has the latest record of every key, or `None` if it may lack one below `next`.
     fn settled(&self) -> Option<Offset> {
         (self.next >= self.scanned_until && !self.skips_to_end).then_some(self.next)
     }
 }
 
+/// A selection whose member wants to be woken when a matching key changes.
 struct Watch {
     selection: Arc<Selection>,
     member: u64,
     /// The position before the first change that the member has not taken.
     since: Option<Mark>,
-    /// At 0, the selection has left the filter index.
+    /// The further matches that are left before the selection leaves the filter index. At 0, it has left.
     spare_matches: usize,
 }
 
 #[derive(Default)]
 struct Watches {
     by_selection: FxHashMap<u64, Watch>,
+    /// The filter index, which finds the selections that match a record.
     index: FilterIndex,
     unindexed_count: usize,
 }
@@ -147,13 +157,13 @@ pub struct PartitionEnds {
 pub struct View {
     pub members: Members,
     pub barriers: Barriers,
-    /// Identifies the logs, for checkpoints.
+    /// A hash that changes when a log may have lost records. A client can resume from saved offsets only while it is the same.
     pub logs: u64,
     pub is_closed: bool,
     rows: Rows,
     /// Set in a view for streams, which has no rows.
     recent: Option<RecentRecords>,
-    /// Set after a read has failed for good. A view for streams then starts at the ends.
+    /// Set after a read has failed permanently. A view for streams then starts at the ends of the logs.
     skips_history: bool,
     head: Mark,
     /// The change at which `head.offsets` were copied.
@@ -169,7 +179,7 @@ pub struct View {
     version: u64,
     /// The size at which the view stopped being complete.
     overflow_size: Option<usize>,
-    /// The memory for all views.
+    /// The most bytes that all views of the node may take together.
     memory_size: usize,
     /// Whether any record has had a key. `None` until there is a record, and after records without one were removed.
     has_keys: Option<bool>,
@@ -205,7 +215,7 @@ impl View {
         &self.head
     }
 
-    /// The head, with the offsets of this very moment.
+    /// Returns the head with the current offsets. Those of `head` are copied only now and then, and may be older.
     pub fn exact_head(&self) -> Mark {
         Mark { sequence: self.head.sequence, offsets: self.offsets().collect() }
     }
@@ -294,13 +304,15 @@ impl View {
 
     // Following the partitions.
 
-    /// The offset that the partition's follower must read next, or `None` if it must wait for a barrier.
+    /// Returns the offset that the partition's `ViewWriter` must read next. It is `None` if the view is closed, or if the next
+    /// barrier will say where to continue.
     pub fn next(&self, partition: u32) -> Option<Offset> {
         let state = &self.partitions[partition as usize];
         (!state.skips_to_end && !self.is_closed).then_some(state.next)
     }
 
-    /// Called for each read that may use the key index. Compaction has removed tombstones below `purged_below`.
+    /// Called for each read of the log. It may have left out records that others below `until` replace. Compaction has removed
+    /// tombstones below `purged_below`.
     pub fn on_scanned(&mut self, partition: u32, until: Offset, purged_below: Offset) {
         let state = &mut self.partitions[partition as usize];
         state.scanned_until = state.scanned_until.max(until);
@@ -395,8 +407,8 @@ impl View {
         }
     }
 
-    /// Takes the result of the barrier that started last, with `None` for a partition that cannot be reached or read.
-    /// Returns true if followers have been waiting for it.
+    /// Takes the result of the barrier that started last, with `None` for a partition that cannot be reached or read. Returns
+    /// true if some partitions were waiting for it to know where to continue.
     pub fn set_ends(&mut self, ends: &[Option<PartitionEnds>]) -> bool {
         let has_waiting = self.partitions.iter().any(|state| state.skips_to_end);
         // A stream needs all records of a partition that is added after its load.
@@ -428,7 +440,7 @@ impl View {
 
     // Removing rows.
 
-    /// Retention or DeleteRecords has removed the records of these partitions below these offsets.
+    /// Called when retention or DeleteRecords has removed the records of these partitions below these offsets.
     pub fn trim(&mut self, mut log_starts: Vec<(u32, Offset)>) {
         log_starts.retain(|(partition, log_start)| *log_start > self.log_start(*partition));
         if !self.is_complete() && !log_starts.is_empty() {

@@ -1,10 +1,14 @@
 //! Keeps the registry of a node's views, and holds them within the memory that they share (`--latest-values-memory`).
 //!
-//! A topic has at most one view of each `ViewKind`. Every access goes through `SharedView::with`, which takes the view's lock and
-//! adds any change of its size to the node's total. It wakes other threads only after it has released the lock.
+//! A *view* is the node's copy in memory of one topic. A view for *tables* has the latest record of each key (its *row*), and a
+//! view for *streams* has the newest records. A topic has at most one view of each `ViewKind`. Every access goes through
+//! `SharedView::with`, which takes the view's lock and adds any change of its size to the node's total. It wakes other threads
+//! only after it has released the lock.
 //!
-//! When the total exceeds the limit, `Views::make_room` evicts rows. A complete view loses all its rows at once, and its new
-//! tables must then read the key index. So eviction starts with the views whose rows are least missed.
+//! When the total exceeds the limit, `Views::make_room` evicts rows. A *complete* view, which has every row, loses them all at
+//! once. It is then *incomplete*: it keeps only recent changes, and each new table must read the log. Say the limit is 160 MiB, a
+//! view with tables has 120 MiB, and one without tables has 41 MiB. Evicting the larger one would slow down its clients, so the
+//! other is evicted. In general, eviction starts with the views whose rows are least missed.
 
 use super::view::View;
 use crate::io::lock;
@@ -20,6 +24,7 @@ const SMALL_DIVISOR: usize = 16;
 /// A view for streams that is smaller than this is not evicted before others.
 const RECENT_SIZE_MIN: usize = 256 << 10;
 
+/// What a view keeps: rows for tables, or the newest records for streams at one of the two isolation levels.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ViewKind {
     Rows,
@@ -55,7 +60,7 @@ pub struct ViewStatus {
     pub size: usize,
     pub has_tables: bool,
     pub is_complete: bool,
-    /// The view is incomplete, but twice the size that it had reached is free now.
+    /// Set if the view is incomplete, but twice the size at which it lost its rows is free now.
     pub may_fit: bool,
 }
 
