@@ -99,17 +99,13 @@ export function configChange(method: string, configs: ConfigValues, options: Cha
 
 /** Builds the request from the arguments of a generated method. */
 export function requestOf(method: string, route: AdminRoute, values: readonly unknown[]): Fields {
-  const { arguments: names = [], checks } = route;
+  const { arguments: names = [], checks, fields } = route;
   const [options = {}] = values.slice(names.length);
   if (checks === undefined) {
     checkArgument(method, 'the request', options, anObject);
-    const known = [
-      ...(route.query ?? []),
-      ...route.path.split('/').flatMap((part) => (part.startsWith('{') ? part.slice(1, -1) : [])),
-    ];
     // The node validates a body, but a URL would silently drop a misspelled field.
-    const unknown = route.hasBody ? undefined : Object.keys(options as Fields).find((name) => !known.includes(name));
-    if (unknown !== undefined) throw unknownName(method, 'field', unknown, known);
+    const unknown = fields && Object.keys(options as Fields).find((name) => !fields.includes(name));
+    if (unknown !== undefined) throw unknownName(method, 'field', unknown, fields ?? []);
     return options as Fields;
   }
   // `checkArgument` would quote the values, and either may hold the password if the caller mixed them up.

@@ -1,6 +1,6 @@
 import { tryParseJson } from '@millrace/common/json';
-import { type AdminCalls, adminRoutes } from '@millrace/protocol/admin/generated/api';
-import type { AdminRoute } from '@millrace/protocol/admin/route';
+import { type AdminCalls, adminRoutes, restRoutes } from '@millrace/protocol/admin/generated/api';
+import type { RestRoute } from '@millrace/protocol/admin/route';
 import { aBoolean, checkOptions, describe } from '../core/arguments.js';
 import { errorForName, invalidArgument, isErrorName, type MillraceError, ServerError } from '../core/errors.js';
 import { topicNotFound } from '../core/recent-topics.js';
@@ -65,11 +65,11 @@ export function restTransport(addresses: string | readonly string[], options: Ad
   const http = new HttpClient(addresses, options, send, {
     name: 'the node',
     basePath: '',
-    timePath: adminRoutes.describeIdentity.path,
+    timePath: restRoutes.describeIdentity.path,
     errorFrom,
   });
   const call = async (name: keyof AdminCalls, request: Fields) => {
-    const route = adminRoutes[name];
+    const route = { ...adminRoutes[name], ...restRoutes[name] };
     const { path, body } = encode(name, route, request);
     const attemptTimeoutMs = route.timeoutMs ?? defaultAttemptTimeoutMs;
     const timeoutMs = requestTimeoutMs ?? attemptTimeoutMs + (retry ? retryTimeMs : 0);
@@ -90,7 +90,7 @@ export function restTransport(addresses: string | readonly string[], options: Ad
 }
 
 /** Distributes a request's fields over the path, the query and the body. The node validates the body. */
-function encode(name: string, { path: pattern, query = [], hasBody }: AdminRoute, request: Fields) {
+function encode(name: string, { path: pattern, query = [], hasBody }: RestRoute, request: Fields) {
   const rest: Record<string, unknown> = { ...request };
   const known: string[] = [...query];
   const path = pattern.replace(/{(\w+)}/g, (_, field: string) => {

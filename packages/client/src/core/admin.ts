@@ -24,16 +24,16 @@ export function connectedAdmin(context: Context, requestTimeoutMs: number | unde
   }
 
   async function call(name: keyof AdminCalls, request: Fields): Promise<unknown> {
-    const { isRepeatable, needsDeadline, method, timeoutMs: attemptMs = 0 } = adminRoutes[name];
+    const { isRepeatable, needsDeadline, isRead = false, timeoutMs: attemptMs = 0 } = adminRoutes[name];
     const { topic, name: created, validateOnly } = request;
     const admin = { operation: name, json: new TextEncoder().encode(JSON.stringify(request)) };
     const read = (ms: number) => connection.call({ admin }, 'admin', ms);
     const attempt = (ms: number) => {
-      if (method !== 'GET') return sendUntilTimeout(admin, ms);
+      if (!isRead) return sendUntilTimeout(admin, ms);
       return typeof topic === 'string' ? recentTopics.request(topic, () => read(ms)) : read(ms);
     };
     const isTransient = (error: MillraceError) =>
-      error.retriable && (!(error instanceof UnknownTopicError) || (method === 'GET' && error.code !== 'unknown-partition'));
+      error.retriable && (!(error instanceof UnknownTopicError) || (isRead && error.code !== 'unknown-partition'));
     const limitMs = requestTimeoutMs ?? Math.max(timeoutMs, attemptMs);
     const { json } = await (needsDeadline
       ? sendChange(context, { admin }, 'admin', limitMs, isRepeatable ? isTransient : undefined)

@@ -34,11 +34,18 @@ export interface Signature {
   readonly result?: string | null;
 }
 
-export interface AdminRoute extends Signature {
+/** Where a REST request has an operation's fields. It is apart from `AdminRoute`, so that a page with only a WebSocket omits it. */
+export interface RestRoute {
   readonly method: string;
   readonly path: string;
   readonly query?: readonly string[];
   readonly hasBody?: true;
+}
+
+export interface AdminRoute extends Signature {
+  readonly isRead?: true;
+  /** The names of the request's fields, if it has neither a body nor `checks`. */
+  readonly fields?: readonly string[];
   readonly isRepeatable?: true;
   readonly needsDeadline?: true;
   readonly timeoutMs?: number;
