@@ -131,7 +131,7 @@ const rules = [
   {
     name: 'on-the-public-sdk',
     from: { path: '^packages/(streams|connect)/' },
-    to: { path: `^${client}/`, pathNot: `^${client}/src/(node/index|registry/node)\\.ts$` },
+    to: { path: `^${client}/`, pathNot: `^${client}/src/(node/index|low-level/index|registry/node)\\.ts$` },
   },
   {
     name: 'cluster-commands-as-a-type',
@@ -148,7 +148,7 @@ const rules = [
   {
     name: 'runs-in-a-browser',
     from: {
-      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|react|tanstack|registry|admin|http)|${connect}/src/control|packages/console)/`,
+      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|low-level|react|tanstack|registry|admin|http)|${connect}/src/control|packages/console)/`,
       pathNot: `(\\.test|\\.config|/(registry|admin|http)/node)\\.ts$|^${common}/src/s3/`,
     },
     to: { dependencyTypes: ['core'] },

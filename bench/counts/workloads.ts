@@ -1,4 +1,5 @@
 import * as sdk from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
@@ -73,7 +74,7 @@ function fetchByWebSocket(name: string, from: string, records: number, batches: 
       const client = await sdk.connect(node.address);
       const topic = from.replaceAll(' ', '-');
       for (let index = 0; index < batches; index++) {
-        const { next } = await client.fetch({ topic, partition: 0, offset: index * records, maxBytes: 1 });
+        const { next } = await lowLevel.fetch(client, { topic, partition: 0, offset: index * records, maxBytes: 1 });
         if (next.offset !== (index + 1) * records) throw new Error(`${name}: no batch at ${index * records}`);
       }
       await client.close();

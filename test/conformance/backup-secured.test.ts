@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
 import { type Admin, adminClient } from '@millrace/client/admin';
+import { read } from '@millrace/client/low-level';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Keyring } from '../../ts/services/backup/bucket/encryption.js';
 import { hashBulk, holdRequests, isUpload, writeBulk } from '../support/backup/bulk.js';
@@ -69,7 +70,7 @@ async function valuesIn(from: Client, topic: string, partition = 0): Promise<str
     valueDeserializer: text.deserialize,
   } as const;
   const values = [];
-  for await (const { offset, value } of from.read(options)) values.push(`${offset}:${value}`);
+  for await (const { offset, value } of read(from, options)) values.push(`${offset}:${value}`);
   return values;
 }
 

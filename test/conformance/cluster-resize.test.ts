@@ -1,4 +1,5 @@
 import { connect } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterAll, expect, test, vi } from 'vitest';
 import { SdkLoad } from '../e2e/cluster/sdk-load.js';
 import { commandsAt } from '../support/cli/command.js';
@@ -89,7 +90,7 @@ test('1 -> 3 -> 5 -> 3 nodes under load, with the controller killed in mid-move:
   expect(acks.filter(([number, offset], index) => number !== index || offset !== index)).toEqual([]);
   await expect.poll(async () => (await readByJava()).size, patience).toBe(acks.length);
   const stored = [];
-  for await (const { value } of client.read({ topic: 'numbers', partition: 0 })) stored.push(Number(Buffer.from(value ?? [])));
+  for await (const { value } of read(client, { topic: 'numbers', partition: 0 })) stored.push(Number(Buffer.from(value ?? [])));
   expect(stored).toEqual(acks.map(([number]) => number));
   expect((await admin.describeCluster()).nodes.map(({ replicas }) => replicas)).toEqual([14, 14, 14]);
   await client.close();

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Client, connect } from '@millrace/client';
 import { schemaTypes } from '@millrace/client/internal/registry/schema';
+import { fetch } from '@millrace/client/low-level';
 import { type Schema, type SchemaRegistry, type SchemaType, schemaRegistry } from '@millrace/client/registry';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { installed, installPython } from '../../bench/peers/installed.js';
@@ -70,7 +71,7 @@ const libraries = {
       await client.producer().send({ topic: writing.topic, value: Uint8Array.from(serialized.bytes), headers });
     },
     async consume({ topic, type, offset }) {
-      const [record] = (await client.fetch({ topic, partition: 0, offset })).records;
+      const [record] = (await fetch(client, { topic, partition: 0, offset })).records;
       const headers = record?.headers.map(({ name, value }) => [name, [...(value ?? [])]]);
       return javascript.call('deserialize', { topic, type, bytes: [...(record?.value ?? [])], headers });
     },
@@ -89,7 +90,7 @@ const libraries = {
     },
     async consume({ topic, offset }) {
       const [record] = (
-        await client.fetch({ topic, partition: 0, offset, valueDeserializer: registry.deserializer({ json: true }) })
+        await fetch(client, { topic, partition: 0, offset, valueDeserializer: registry.deserializer({ json: true }) })
       ).records;
       return record?.value;
     },
@@ -122,7 +123,7 @@ describe.each(schemaTypes)('%s with a reference', (type) => {
     async (name) => {
       const { topic, definition } = await newTopic(type);
       await libraries[name].produce({ topic, definition, value: order, mode: 'header' });
-      const [record] = (await client.fetch({ topic, partition: 0, offset: 0 })).records;
+      const [record] = (await fetch(client, { topic, partition: 0, offset: 0 })).records;
       expect(record?.headers).toMatchObject([{ name: '__value_schema_id' }]);
       await expectAllToRead({ topic, type, offset: 0 }, order);
     },
@@ -155,7 +156,7 @@ test.each(['AVRO', 'PROTOBUF'] as const)('%s: Python and Millrace write the same
   await libraries.Python.produce({ topic, definition, value });
   await libraries.Millrace.produce({ topic, definition, value, mode: 'latest' });
   expect(await libraries.Millrace.consume({ topic, type, offset: 0 })).toEqual(value);
-  const [theirs, ours] = (await client.fetch({ topic, partition: 0, offset: 0 })).records;
+  const [theirs, ours] = (await fetch(client, { topic, partition: 0, offset: 0 })).records;
   expect(ours?.value).toEqual(theirs?.value);
 });
 

@@ -1,4 +1,5 @@
 import { type Client, connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import type { TopicId } from '@millrace/protocol/ids';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
@@ -87,7 +88,7 @@ export class TieredCluster {
 
   async read(topic: string, client = this.sdk, options: object = {}): Promise<(string | null)[]> {
     const values = [];
-    for await (const { value } of client.read({ ...asText, topic, partition: 0, from: 'beginning', ...options }))
+    for await (const { value } of read(client, { ...asText, topic, partition: 0, from: 'beginning', ...options }))
       values.push(value);
     return values;
   }
@@ -122,7 +123,7 @@ export class TieredCluster {
     return eventually(async () => {
       const entries = new Map<string, Entry | null>();
       const options = { ...asText, keyDeserializer: text.deserialize, partition: 0, from: 'beginning' } as const;
-      for await (const { key, value } of this.sdk.read({ ...options, topic: '__remote_segments' }))
+      for await (const { key, value } of read(this.sdk, { ...options, topic: '__remote_segments' }))
         if (key?.startsWith(this.idOf(topic))) entries.set(key, JSON.parse(value ?? 'null'));
       const stored = [...entries].filter(([, entry]) => entry?.kind === 'stored').map(([key]) => `tiered/${key}`);
       const folders = (await this.objectsOf(topic)).map((key) => key.slice(0, key.lastIndexOf('/')));

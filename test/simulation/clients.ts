@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import type { Writer } from '../../ts/load/driver.js';
 import { KafkaDriver } from '../../ts/load/kafka-driver.js';
 import { requestTimeoutMs as kafkaTimeoutMs } from '../../ts/load/kafka-session.js';
@@ -343,7 +344,7 @@ export class Clients {
     for (const partition of this.partitions) {
       const log = [...(this.#deleted.get(nameOf(partition)) ?? [])];
       let next: number | undefined;
-      for await (const { offset, value } of client.read({ ...partition, from: 'beginning' })) {
+      for await (const { offset, value } of read(client, { ...partition, from: 'beginning' })) {
         const expected = next ?? Math.min(offset, log.length);
         if (offset !== expected) this.#report.onViolation('log-gap', `${nameOf(partition)} has ${offset} instead of ${expected}`);
         next = offset + 1;

@@ -9,6 +9,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { json } from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 import { systemClock } from '@millrace/common/clock';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { BatchPlan } from '@millrace/protocol/records/build';
@@ -53,7 +54,7 @@ export class LossyTopic implements Workload {
     const [topic, { clients, report }] = [this.#topic, this.#context];
     if (!this.#hasStopped) return `the producer of ${topic} has not stopped`;
     const log: number[] = [];
-    for await (const { offset, value } of clients[0].read({ topic, partition: 0, ...readOptions }))
+    for await (const { offset, value } of lowLevel.read(clients[0], { topic, partition: 0, ...readOptions }))
       this.#append(log, offset, value);
     const at = log.findIndex((value, offset) => value !== this.#consumed[offset]);
     if (at >= 0) return `the consumer of ${topic} has ${this.#consumed[at]} at offset ${at}, but the log has ${log[at]}`;

@@ -3,6 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, MillraceError, text } from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 import { type MirrorMode, mirrorModes } from '@millrace/protocol/admin/mirror';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import type { SafetyChecker } from '../support/control-plane/safety.js';
@@ -329,7 +330,7 @@ class Mirror {
   #records(client: Client, partition: number): Promise<readonly string[]> {
     return this.#retry(async () => {
       const records = [];
-      for await (const record of client.read({ topic: this.name, partition, from: 'beginning', valueDeserializer }))
+      for await (const record of lowLevel.read(client, { topic: this.name, partition, from: 'beginning', valueDeserializer }))
         records.push(this.#describe(record));
       return records;
     });

@@ -8,6 +8,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, MillraceError, TransactionOutcomeUnknownError, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { clockSkewMsMax } from '@millrace/common/clock';
 import { batchesOf } from '@millrace/protocol/records/batches';
 import { until } from '../../bench/load/cluster/until.js';
@@ -134,7 +135,7 @@ export class TieredTopic implements Workload {
     if (left === undefined) return;
     const options = { keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
     const entries = [];
-    for await (const { key, value } of this.#context.clients[0].read({ topic: catalogTopic, partition: 0, ...options }))
+    for await (const { key, value } of read(this.#context.clients[0], { topic: catalogTopic, partition: 0, ...options }))
       if (left.includes(`/${key}/`) && key?.includes('-')) entries.push(value);
     this.#context.report.onViolation('leaked-object', `${left}; its entries in the catalog were ${entries}`);
   }
@@ -160,7 +161,7 @@ export class TieredTopic implements Workload {
     const client = oneOf(this.#context.random, this.#context.clients);
     const logs = await Promise.all(
       partitions.map((partition) =>
-        this.#collect(name, partition, client.read({ topic: name, partition, valueDeserializer: text.deserialize })),
+        this.#collect(name, partition, read(client, { topic: name, partition, valueDeserializer: text.deserialize })),
       ),
     );
     const transactions = logs.flatMap((log) => [...log]).filter(({ isTransaction }) => isTransaction);
@@ -297,7 +298,7 @@ export class TieredTopic implements Workload {
     const from = firstOffset === 0 ? 'beginning' : { offset: firstOffset };
     const options = { from, valueDeserializer: text.deserialize, onEvent: () => undefined } as const;
     const records = random.chance(0.5)
-      ? client.read({ topic, partition, ...options })
+      ? read(client, { topic, partition, ...options })
       : client.consumer({ topics: [{ topic, partitions: [partition] }], ...options });
     const log = await this.#collect(topic, partition, records, lastOffset);
     // A fetch ends at a transaction that is still open.

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { Client } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import type { TaskStatus } from '@millrace/connect/internal/control/status';
 
 const builtMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
@@ -80,7 +81,7 @@ export async function committedRecords(client: Client, topic: string) {
   const textOf = (bytes: Uint8Array | null) => Buffer.from(bytes ?? []).toString();
   const [description] = await client.admin.listTopics([topic]);
   for (const partition of description?.partitions.keys() ?? []) {
-    for await (const { key, value, headers } of client.read({ topic, partition })) {
+    for await (const { key, value, headers } of read(client, { topic, partition })) {
       records.push({
         key: textOf(key),
         value: textOf(value),

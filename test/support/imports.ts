@@ -1,4 +1,5 @@
 import { type Client, type Isolation, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { concatBytes } from '@millrace/common/bytes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { offset } from '@millrace/protocol/offset';
@@ -66,7 +67,7 @@ export class ImportedLog {
   /** Each record as `offset:value`. */
   async records(isolation?: Isolation): Promise<readonly string[]> {
     const records = [];
-    for await (const record of this.#client.read({ ...this.#name, isolation, valueDeserializer: text.deserialize }))
+    for await (const record of read(this.#client, { ...this.#name, isolation, valueDeserializer: text.deserialize }))
       records.push(`${record.offset}:${record.value}`);
     return records;
   }

@@ -1,4 +1,5 @@
 import type { Client, DeclaredTopic } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { expect } from 'vitest';
 import { type Account, type Order, type Trade, topics } from '../../examples/market/model.mjs';
 
@@ -7,7 +8,7 @@ const bought = ({ side, quantity }: Trade) => (side === 'buy' ? quantity : -quan
 
 async function readAll<Value>(client: Client, topic: DeclaredTopic<Value>): Promise<[key: string, value: Value][]> {
   const rows: [string, Value][] = [];
-  for await (const { key, value } of client.read({ topic, partition: 0, from: 'beginning' })) rows.push([String(key), value]);
+  for await (const { key, value } of read(client, { topic, partition: 0, from: 'beginning' })) rows.push([String(key), value]);
   return rows;
 }
 

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import type { CutOverReason, MirrorStatus, NewMirror } from '@millrace/protocol/admin/mirror';
 import { layout } from '@millrace/protocol/records/header';
 import { expect, vi } from 'vitest';
@@ -160,7 +161,7 @@ export class Site {
   /** The committed records. */
   async records(topic: string, partition = 0) {
     const records = [];
-    for await (const { offset, value, headers } of this.client.read({ topic, partition, valueDeserializer: text.deserialize }))
+    for await (const { offset, value, headers } of read(this.client, { topic, partition, valueDeserializer: text.deserialize }))
       records.push({ offset, value, headers: headers.map((each) => `${each.name}=${text.deserialize(each.value, topic)}`) });
     return records;
   }

@@ -3,6 +3,7 @@
 // pass.
 
 import { type Client, type ConnectOptions, defineTopic, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import type { SchemaRegistry } from '@millrace/client/registry';
 import { expect } from 'vitest';
 import { countersSchema } from './order-schemas.js';
@@ -15,7 +16,7 @@ const patience = { timeout: 60_000 };
 /** Reads the committed values of a partition. */
 export async function valuesOf(client: Client, topic: string, partition: number): Promise<readonly (string | null)[]> {
   const values = [];
-  for await (const { value } of client.read({ topic, partition, valueDeserializer: text.deserialize })) values.push(value);
+  for await (const { value } of read(client, { topic, partition, valueDeserializer: text.deserialize })) values.push(value);
   return values;
 }
 

@@ -55,7 +55,7 @@ const externalFormats = {
 };
 
 /**
- * Takes the error classes from sdk.js, so that `instanceof` also works for the errors of sdk-admin.js and sdk-registry.js.
+ * Takes the error classes from sdk.js, so that `instanceof` also works for the errors of the other entry points.
  * @type {import('esbuild').Plugin}
  */
 const sharedErrors = {
@@ -74,8 +74,8 @@ const sharedErrors = {
 };
 
 /**
- * Builds the browser SDK: `sdk.js`, `sdk-admin.js`, `sdk-registry.js`, `sdk-tracing.js`, a file per codec and schema format, and
- * `zstd.wasm`.
+ * Builds the browser SDK: `sdk.js`, `sdk-admin.js`, `sdk-low-level.js`, `sdk-registry.js`, `sdk-tracing.js`, a file per codec and
+ * schema format, and `zstd.wasm`.
  */
 export async function buildBundle() {
   const stamp = inputs();
@@ -110,6 +110,7 @@ export async function buildBundle() {
     ...options,
     entryPoints: {
       'sdk-admin': join(client, 'admin', 'browser.ts'),
+      'sdk-low-level': join(client, 'low-level', 'index.ts'),
       'sdk-registry': join(registry, 'browser.ts'),
       ...Object.fromEntries(Object.entries(formats).map(([name, path]) => [name, join(registry, path.replace(/js$/, 'ts'))])),
     },
@@ -120,7 +121,7 @@ export async function buildBundle() {
   await minifyAgain(bundle);
   // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));
-  await precompress(filesUnder(output, (path) => /\/(sdk(-\w+)?\.js|zstd\.wasm)$/.test(path)));
+  await precompress(filesUnder(output, (path) => /\/(sdk(-\w+)*\.js|zstd\.wasm)$/.test(path)));
   writeStamp(stampFile, stamp);
 }
 

@@ -31,7 +31,7 @@ const programFiles: readonly (readonly [path: string, files?: RegExp])[] = [
   ['dist/cli/main.js.map'],
   ['dist/program'],
   ['dist/console'],
-  ['dist/sdk/browser', /^\/(sdk(-\w+)?\.js|zstd\.wasm)(\.br|\.gz)?$/],
+  ['dist/sdk/browser', /^\/(sdk(-\w+)*\.js|zstd\.wasm)(\.br|\.gz)?$/],
   ['hardware-profiles'],
   ...unbundledPackages.map((path) => [path, /^\/(package\.json$|dist)(?!.*\.(map|d\.ts)$)/] as const),
 ];

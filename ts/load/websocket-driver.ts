@@ -13,9 +13,11 @@ import {
   type ConsumerEvent,
   type ConsumerRecord,
   connect,
+  type GroupConsumer,
   MillraceError,
   TransactionAbortedError,
 } from '@millrace/client';
+import { fetch, rawBatches } from '@millrace/client/low-level';
 import { retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
@@ -107,7 +109,7 @@ export class WebSocketDriver implements Driver {
 
   async fetch(topic: string, partition: number, offset: number, onRecord: OnRecord): Promise<number | undefined> {
     const request = { topic, partition, offset, minBytes: 1, maxWaitMs: 250 };
-    const { records, next, event } = await this.#retrying(async () => (await this.#shared()).fetch(request));
+    const { records, next, event } = await this.#retrying(async () => fetch(await this.#shared(), request));
     for (const record of records) deliver(record, onRecord);
     return event === undefined ? next.offset : undefined;
   }
@@ -342,9 +344,9 @@ function deliver({ value, partition, offset }: ConsumerRecord, onRecord: OnRecor
   onRecord(value ?? new Uint8Array(), 0, value?.length ?? 0, partition, offset);
 }
 
-async function read(consumer: Pick<Consumer, 'rawBatches'>, onRecord: OnRecord): Promise<void> {
+async function read(consumer: Consumer | GroupConsumer, onRecord: OnRecord): Promise<void> {
   // Leaving a `for await` loop would close the consumer, which must survive a retriable error.
-  const batches = consumer.rawBatches();
+  const batches = rawBatches(consumer);
   for (let next = await batches.next(); next.done !== true; next = await batches.next()) {
     const batch = next.value;
     for (let scan = batch.next(); scan !== undefined; scan = batch.next())

@@ -14,8 +14,9 @@
 //    offset back, and so learns whether its own batch or another node's is there, even if the response was lost.
 
 import { randomUUID } from 'node:crypto';
-import { type FetchResult, json, LimitExceededError, MillraceError, TimeoutError, text } from '@millrace/client';
+import { json, LimitExceededError, MillraceError, TimeoutError, text } from '@millrace/client';
 import { rethrow } from '@millrace/client/internal/core/invalid-records';
+import { type FetchOptions, type FetchResult, fetch } from '@millrace/client/low-level';
 import { backoffMs, sleep } from '@millrace/common/async';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
@@ -185,15 +186,15 @@ export class StateTopic<Value> {
     const { client, clock, log, restart } = this.#ports;
     const topic = this.#topic;
     const options = { topic, partition, minBytes: 1, maxWaitMs: pollMs, keyDeserializer: text.deserialize, onError: rethrow };
-    let position: Parameters<typeof client.fetch>[0]['offset'] = 0;
+    let position: FetchOptions['offset'] = 0;
     let lastReadMs = clock.monotonicMs();
     while (clock.monotonicMs() - lastReadMs < readOutageMsMax) {
-      const fetched: FetchResult<string | null> | undefined = await client
-        .fetch({ ...options, offset: position })
-        .catch((error: Error) => {
+      const fetched: FetchResult<string | null> | undefined = await fetch(client, { ...options, offset: position }).catch(
+        (error: Error) => {
           log.debug({ topic, reason: error.message }, 'could not read a service topic; retrying');
           return undefined;
-        });
+        },
+      );
       if (fetched === undefined) {
         await sleep(clock, backoff.maxMs);
         continue;

@@ -2,6 +2,7 @@
 
 import process from 'node:process';
 import { connect, defineTopic, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 
 const [address = '', name = ''] = process.argv.slice(2);
 const client = await connect(address);
@@ -11,7 +12,7 @@ for (const compression of /** @type {const} */ (['none', 'gzip', 'snappy', 'lz4'
   const producer = client.producer({ compression });
   for (const size of [10, 65_536, 900_000]) {
     const { offset = 0 } = await producer.send({ topic: name, value: 'x'.repeat(size) });
-    for await (const { value } of client.read({ topic: name, partition: 0, from: { offset } })) sizes.push(value?.length);
+    for await (const { value } of read(client, { topic: name, partition: 0, from: { offset } })) sizes.push(value?.length);
   }
 }
 

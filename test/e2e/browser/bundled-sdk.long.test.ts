@@ -12,12 +12,13 @@ import { launch } from './chromium.js';
 import { packClient, projectWithClient } from './packed-client.js';
 
 // Runs two pages in Chromium against a node. One bundles the published package with Vite's defaults. The other imports sdk.js
-// from its own site, as the page of Getting started does.
+// from its own site, as the page of Getting started does. Each has a variant that also imports the low-level entry point.
 
 vi.setConfig({ testTimeout: 240_000 });
 
 const folder = mkdtempSync(join(tmpdir(), 'millrace-bundled-'));
 const pages = { bundled: '/', unbundled: '/unbundled.html' };
+const lowLevelPages = { bundled: '/low-level.html', unbundled: '/unbundled-low-level.html' };
 let browser: Browser;
 let server: PreviewServer;
 let site: string;
@@ -26,6 +27,9 @@ let gateway: string;
 let topicsCount = 0;
 
 const appWith = (sdk: string) => `import { connect, text } from '${sdk}'; Object.assign(window, { connect, text });`;
+const lowLevelAppWith = (sdk: string, lowLevel: string) =>
+  `${appWith(sdk)} import * as lowLevel from '${lowLevel}'; Object.assign(window, { lowLevel });`;
+const htmlOf = (script: string) => `<link rel="icon" href="data:,"><script type="module">${script}</script>`;
 
 beforeAll(async () => {
   packClient(folder);
@@ -34,12 +38,13 @@ beforeAll(async () => {
   vi.stubEnv('NODE_ENV', 'production');
   // Vite changes the object that it is given.
   await build({ ...config });
+  const input = join(config.root, lowLevelPages.bundled);
+  writeFileSync(input, htmlOf(lowLevelAppWith('@millrace/client', '@millrace/client/low-level')));
+  await build({ ...config, build: { emptyOutDir: false, rolldownOptions: { input } } });
   site = join(config.root, 'dist');
   cpSync(join(root, 'dist/sdk/browser'), site, { recursive: true });
-  writeFileSync(
-    join(site, pages.unbundled),
-    `<link rel="icon" href="data:,"><script type="module">${appWith('/sdk.js')}</script>`,
-  );
+  writeFileSync(join(site, pages.unbundled), htmlOf(appWith('/sdk.js')));
+  writeFileSync(join(site, lowLevelPages.unbundled), htmlOf(lowLevelAppWith('/sdk.js', '/sdk-low-level.js')));
   server = await preview({ ...config, preview: { host: '127.0.0.1', port: 0 } });
   origin = new URL(server.resolvedUrls?.local[0] ?? '').origin;
   ({ gateway } = await startNode(join(folder, 'data'), ['--origins', origin]));
@@ -92,8 +97,6 @@ const firstUses = {
   'a consumer': `for await (const { value } of client.consumer({ topics: [topic], from: 'beginning', ...asText })) return value;`,
   admin: `return (await client.admin.describeTopic(topic)).name === topic && 'v';`,
   get: `return (await client.get(topic, 'k', asText)).value;`,
-  fetch: 'return [...(await client.fetch({ topic, partition, offset: 0, ...asText })).records][0].value;',
-  read: 'for await (const { value } of client.read({ topic, partition, ...asText })) return value;',
   'a group': `
     const consumer = client.consumer(options);
     for await (const { value } of consumer) return consumer.memberId && consumer.assignment().length > 0 && value;`,
@@ -138,6 +141,29 @@ describe.for(Object.entries(pages))('the %s page', ([, path]) => {
   });
 });
 
+const lowLevelUses = {
+  fetch: 'return [...(await lowLevel.fetch(client, { topic, partition, offset: 0, ...asText })).records][0].value;',
+  read: 'for await (const { value } of lowLevel.read(client, { topic, partition, ...asText })) return value;',
+  rawBatches: `
+    for await (const batch of lowLevel.rawBatches(client.consumer(options))) {
+      const { bytes, valueFrom, valueEnd } = batch.next();
+      return text.deserialize(bytes.subarray(valueFrom, valueEnd));
+    }`,
+};
+
+describe.for(Object.entries(lowLevelPages))('the %s page with the low-level entry point', ([, path]) => {
+  test.for(Object.entries(lowLevelUses))("uses %s for the first time after the site's files are gone", async ([, code]) => {
+    const { run } = await openPage(path);
+    expect(await withoutSite(() => run(code))).toBe('v');
+  });
+
+  test("gets the main entry point's error classes", async () => {
+    const { run } = await openPage(path);
+    const errors = '[lowLevel.fetch(client, { topic }), client.get(topic)].map((call) => call.catch((error) => error))';
+    expect(await run(`const [low, main] = await Promise.all(${errors}); return low instanceof main.constructor;`)).toBe(true);
+  });
+});
+
 test.for(['gzip', 'snappy', 'lz4', 'zstd'])('the bundled page writes and reads %s batches', async (compression) => {
   const { run } = await openPage();
   const value = compression.repeat(100);
@@ -146,7 +172,7 @@ test.for(['gzip', 'snappy', 'lz4', 'zstd'])('the bundled page writes and reads %
 });
 
 test('the bundled page rejects invalid options at once, and says how to correct them', async () => {
-  const { run } = await openPage();
+  const { run } = await openPage(lowLevelPages.bundled);
   const errors = await run(`
     return [
       () => client.table(topic, { fliter: {} }),
@@ -157,7 +183,7 @@ test('the bundled page rejects invalid options at once, and says how to correct 
       () => client.serve({ topic, group: 'g' }),
       () => client.producer({ transactionalId: 't', acks: 'none' }),
       () => client.producer({ transactionalId: 't' }).send({ topic }),
-      () => client.read({ topic }),
+      () => lowLevel.read(client, { topic }),
       () => client.consumer({ topics: [] }),
     ].map((call) => { try { call(); } catch (error) { return String(error); } });`);
   expect(errors).toEqual([

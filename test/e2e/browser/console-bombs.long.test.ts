@@ -64,7 +64,8 @@ test('sdk.js reads gzip data with many members, which the browser itself rejects
   await (await Client.open(Number(new URL(node.url).port))).produce('members', sealed(batch));
   const size = await page.evaluate(`import('/sdk.js').then(async ({ connect }) => {
     const client = await connect(location.host);
-    for await (const { value } of client.read({ topic: 'members', partition: 0 })) return value.length;
+    const { read } = await import('/sdk-low-level.js');
+    for await (const { value } of read(client, { topic: 'members', partition: 0 })) return value.length;
   })`);
   expect(size).toBe(20_000);
 });

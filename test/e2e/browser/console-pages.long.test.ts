@@ -2,6 +2,7 @@
 
 import { join } from 'node:path';
 import { type Client, connect } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { schemaRegistry } from '@millrace/client/registry';
 import { type Application, start } from '@millrace/streams';
 import type { Browser, Page } from 'playwright-core';
@@ -147,7 +148,7 @@ test("a queue's dead letters are sent again with their headers, and its configs 
   await expectAccessible(page);
   await submit('Send');
   await page.getByText('sent again at 2').waitFor();
-  const [copy, ...others] = (await client.fetch({ topic: 'emails', partition: 0, offset: 2 })).records;
+  const [copy, ...others] = (await fetch(client, { topic: 'emails', partition: 0, offset: 2 })).records;
   const texts = [copy?.key, copy?.value, copy?.headers[0]?.value].map((bytes) => Buffer.from(bytes ?? []).toString());
   expect([texts, copy?.headers.length, others]).toEqual([['ann', 'Dear ann', 'eu'], 1, []]);
 

@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, json } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import { blocksOf, imitateClone, killGroup, runInShell } from '../../support/cli/readme.js';
@@ -91,7 +92,7 @@ test('the page and the service of Getting started work, keep visitors apart, and
 
   await ann.waitForFunction(`seen.length > ${await ann.evaluate('seen.length')}`);
   const [seen, stored] = [await ann.evaluate('seen.join()'), [] as string[]];
-  for await (const { value } of client.read({
+  for await (const { value } of read(client, {
     topic: 'prices',
     partition: 0,
     from: 'beginning',

@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
 import { type Admin, adminClient } from '@millrace/client/admin';
+import { fetch } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
@@ -179,7 +180,7 @@ test('a resent dead letter has the key, value and headers of the original, and w
   await producer.send({ topic: 'dlq.emails', partition: 0, value: 'forged', headers: forgedHeaders });
   await client.admin.deleteRecords(topic, 0, 1);
   const read = async (offset: number) => {
-    const { records } = await client.fetch({ topic, partition: 0, offset, keyDeserializer: text.deserialize });
+    const { records } = await fetch(client, { topic, partition: 0, offset, keyDeserializer: text.deserialize });
     return Array.from(records, ({ key, value, headers: stored }) => ({ key, value, headers: stored }));
   };
   const [original] = await read(1);

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, connect } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { noFindings } from '../../../ts/load/records.js';
 import type { LoadResult } from '../../../ts/load/result.js';
@@ -75,7 +76,7 @@ test.each([
   await expect
     .poll(async () => (await client.admin.describeGroup(`${topic}-0`)).partitions.filter(({ offset }) => Number(offset) > 0))
     .toHaveLength(2);
-  const { records, next } = await client.fetch({ topic, partition: 0, offset: 0 });
+  const { records, next } = await fetch(client, { topic, partition: 0, offset: 0 });
   const payloads = Array.from(records, ({ value }) => Buffer.from(value ?? []).toString('utf8', 24));
   expect(payloads[0]).toMatch(/^(a{9000}|b{11000})$/);
   // Commit markers take the other offsets.

@@ -1,6 +1,7 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
@@ -21,7 +22,8 @@ test('a single node keeps its topics and the other drive when either drive is lo
   await Promise.all(partitions.map((partition) => client.producer().send({ topic: 't', partition, value: `kept ${partition}` })));
   const read = async (partition: number) => {
     const values = [];
-    for await (const { value } of client.read({ topic: 't', partition, valueDeserializer: text.deserialize })) values.push(value);
+    for await (const { value } of lowLevel.read(client, { topic: 't', partition, valueDeserializer: text.deserialize }))
+      values.push(value);
     return values.join();
   };
   const readAll = () =>

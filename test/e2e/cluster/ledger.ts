@@ -1,4 +1,5 @@
 import { type Client, type Table, type TransactionalProducer, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { expect } from 'vitest';
 import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
 
@@ -68,7 +69,7 @@ export class Ledger {
     await expect.poll(() => this.#changes, { timeout: 20_000 }).toEqual(expected);
     for (const partition of partitions) {
       const values = [];
-      for await (const { value } of this.#client.read({ topic, partition, valueDeserializer: text.deserialize }))
+      for await (const { value } of read(this.#client, { topic, partition, valueDeserializer: text.deserialize }))
         values.push(value);
       expect(values).toEqual(expected);
     }

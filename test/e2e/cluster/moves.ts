@@ -3,6 +3,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 
 export const patience = { timeout: 60_000, interval: 50 };
 
@@ -21,7 +22,7 @@ export async function partitionsOf(client: Client, topic: string) {
 /** The committed values of partition 0. */
 export async function valuesOf(client: Client, topic: string): Promise<readonly (string | null)[]> {
   const values = [];
-  for await (const { value } of client.read({ topic, partition: 0, valueDeserializer: text.deserialize })) values.push(value);
+  for await (const { value } of read(client, { topic, partition: 0, valueDeserializer: text.deserialize })) values.push(value);
   return values;
 }
 

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { type Client, connect, text } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -88,7 +89,7 @@ test('postponed and archiving records survive a crash of every node', async () =
   expect(await partition()).toMatchObject({ lag: 2, postponed: 1, archiving: 1 });
   await client.admin.createTopic('dlq.stored', { configs: { 'errors.deadletterqueue.group.enable': 'true' } });
   await expect.poll(partition, patience).toMatchObject({ lag: 1, postponed: 1, archiving: 0 });
-  expect([...(await client.fetch({ topic: 'dlq.stored', partition: 0, offset: 0 })).records]).toHaveLength(1);
+  expect([...(await fetch(client, { topic: 'dlq.stored', partition: 0, offset: 0 })).records]).toHaveLength(1);
   await queue.close();
 }, 120_000);
 

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { json, text } from '@millrace/client';
+import { fetch, read } from '@millrace/client/low-level';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
 import type { AcknowledgedRange, ClientMessage } from '@millrace/protocol/proto/generated/messages';
@@ -99,7 +100,7 @@ test('with deadLetterTopic, jobs that fail or cannot be decoded become dead lett
   await expect.poll(() => lagsOf('letters'), patience).toEqual([0, 0, 0]);
   await Promise.all([...queues.map((queue) => queue.close()), ...runs]);
   const letters: string[] = [];
-  for await (const { value, headers } of client.read({ topic: 'dlq.letters', partition: 0, from: 'beginning' }))
+  for await (const { value, headers } of read(client, { topic: 'dlq.letters', partition: 0, from: 'beginning' }))
     letters.push([value, ...[1, 2, 4].map((index) => headers[index]?.value)].map((bytes) => Buffer.from(bytes ?? [])).join(' '));
   // The value, partition, offset and delivery count.
   expect(letters.sort()).toEqual(['"fails" 0 1 5', '"fails" 1 0 5', '{ 0 0 1', '{ 1 1 1', '{ 2 1 1']);
@@ -318,7 +319,7 @@ test("a dead letter has the handler's last error and the record's headers, excep
   const running = queue.run({ eachMessage: ({ deliveryCount }) => Promise.reject(new RangeError(`attempt ${deliveryCount}`)) });
   await queue.ready();
   await expect.poll(() => lagsOf('explained'), patience).toEqual([0]);
-  const [letter] = (await client.fetch({ topic: 'dlq.explained', partition: 0, offset: 0 })).records;
+  const [letter] = (await fetch(client, { topic: 'dlq.explained', partition: 0, offset: 0 })).records;
   expect(letter?.headers.slice(6).map(({ name, value }) => `${name}=${text.deserialize(value, '')}`)).toEqual([
     '__dlq.errors.exception=RangeError: attempt 5',
     'tenant=ann',

@@ -1,5 +1,6 @@
 import { renameSync, rmSync } from 'node:fs';
 import { connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterEach, expect, test } from 'vitest';
 import type { ClusterRecoveryReport } from '../../../ts/broker/cluster-recovery.js';
 import { runCommand } from '../../support/cli/command.js';
@@ -41,7 +42,8 @@ test('a survivor with two drives recovers the cluster, and a drive that is away 
   const client = await connect(cluster.nodes.node(1).gateway);
   for (const partition of partitions) {
     const values = [];
-    for await (const { value } of client.read({ topic: 't', partition, valueDeserializer: text.deserialize })) values.push(value);
+    for await (const { value } of read(client, { topic: 't', partition, valueDeserializer: text.deserialize }))
+      values.push(value);
     expect(values).toEqual([`kept ${partition}`]);
   }
   expect(directoriesOf(b, topicId)).toEqual(onB);

@@ -3,6 +3,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Client, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterEach, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -19,7 +20,7 @@ const numbers = (count: number) => Array.from({ length: count }, (_, index) => S
 
 async function valuesOf(client: Client, topic: string, partition: number): Promise<readonly (string | null)[]> {
   const values = [];
-  for await (const { value } of client.read({ topic, partition, valueDeserializer: text.deserialize })) values.push(value);
+  for await (const { value } of read(client, { topic, partition, valueDeserializer: text.deserialize })) values.push(value);
   return values;
 }
 

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { type Client, connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterEach, expect, test } from 'vitest';
 import type { ClusterRecoveryReport } from '../../../ts/broker/cluster-recovery.js';
 import { runCommand } from '../../support/cli/command.js';
@@ -18,7 +19,7 @@ const recover = (cluster: ProcessCluster, nodeId: number, ...options: readonly s
 
 async function valuesOf(client: Client, topic: string, partition: number): Promise<readonly (string | null)[]> {
   const values = [];
-  for await (const { value } of client.read({ topic, partition, valueDeserializer: text.deserialize })) values.push(value);
+  for await (const { value } of read(client, { topic, partition, valueDeserializer: text.deserialize })) values.push(value);
   return values;
 }
 

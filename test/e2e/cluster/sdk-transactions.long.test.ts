@@ -1,5 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { connect, TransactionAbortedError, text } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
@@ -51,7 +52,7 @@ test('a producer that was frozen until the coordinator timed its transaction out
   await expect(frozen).rejects.toBeInstanceOf(TransactionAbortedError);
   await expect(frozen).rejects.toMatchObject({ retriable: true, cause: { code: 'producer-fenced' } });
   await producer.transaction((tx) => tx.send({ topic: 't', value: 'in time' }));
-  const { records } = await client.fetch({ topic: 't', partition: 0, offset: 0, valueDeserializer: text.deserialize });
+  const { records } = await fetch(client, { topic: 't', partition: 0, offset: 0, valueDeserializer: text.deserialize });
   expect([...records]).toMatchObject([{ value: 'in time' }]);
   await client.close();
 });

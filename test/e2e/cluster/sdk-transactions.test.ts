@@ -1,4 +1,5 @@
 import { type Client, connect, type Isolation, ProducerFencedError, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
@@ -29,7 +30,7 @@ afterAll(async () => {
 async function valuesOf(topic: string, isolation?: Isolation): Promise<readonly (string | null)[]> {
   const values = [];
   for (const partition of [0, 1, 2]) {
-    for await (const { value } of client.read({ topic, partition, isolation, valueDeserializer: text.deserialize }))
+    for await (const { value } of read(client, { topic, partition, isolation, valueDeserializer: text.deserialize }))
       values.push(value);
   }
   return values.sort();

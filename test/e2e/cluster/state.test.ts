@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { type Client, ConflictError, connect, defineTopic, partitionForKey, text } from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
@@ -108,6 +109,7 @@ describe('a conditional write', () => {
       await transaction.catch(() => undefined);
       expect([await outcome, await stockOf('held')]).toEqual(commits ? ['conflict', 2] : ['stored', 3]);
     }
+    // @ts-expect-error
     const inside = producer.transaction((tx) => tx.send({ topic: stock, key: 'held', value: 4, ifOffset: null }));
     await expect(inside).rejects.toThrow(/outside of a transaction/);
   });
@@ -385,7 +387,7 @@ test('keys expire together for open tables, new tables, get and conditions, and 
   }
   expect(await codeOf(producer.send({ topic: online, key: 'gone', value: 2, ifOffset: offset }))).toBe('conflict');
   await producer.send({ topic: online, key: 'left', value: 2, ifOffset: null });
-  const logged = await admin.fetch({
+  const logged = await lowLevel.fetch(admin, {
     topic: 'online',
     partition: partitionOf('gone'),
     offset,

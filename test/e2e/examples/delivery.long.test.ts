@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { type Client, connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -34,7 +35,7 @@ async function placeOrders(client: Client, count: number): Promise<readonly numb
 async function orderNumbersIn(client: Client, topic: string): Promise<readonly number[]> {
   const numbers = [];
   for (const partition of [0, 1]) {
-    for await (const { value } of client.read({ topic, partition, valueDeserializer: text.deserialize }))
+    for await (const { value } of read(client, { topic, partition, valueDeserializer: text.deserialize }))
       numbers.push(Number(/\d+/.exec(value ?? '')));
   }
   return numbers.sort((a, b) => a - b);

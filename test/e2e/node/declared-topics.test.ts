@@ -1,5 +1,6 @@
 import { AuthorizationError, type Client, connect, defineTopic, RecordError } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
+import { fetch, read } from '@millrace/client/low-level';
 import { startBroker } from '@millrace/client/testing';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -47,8 +48,8 @@ test('every reader decodes what a producer and a transaction have written', asyn
   expect(member.position(stock, 0)).toBeDefined();
   expect(await take(client.consumer({ topics: [{ topic: stock, from }] }), 3)).toMatchObject(log);
   expect(await take(client.queue({ group: 'q', topics: [stock], from }), 1)).toMatchObject(log.slice(0, 1));
-  expect(await take(client.read({ topic: stock, partition: 0 }), 3)).toMatchObject(log);
-  expect([...(await client.fetch({ topic: stock, partition: 0, offset: 0 })).records]).toMatchObject(log);
+  expect(await take(read(client, { topic: stock, partition: 0 }), 3)).toMatchObject(log);
+  expect([...(await fetch(client, { topic: stock, partition: 0, offset: 0 })).records]).toMatchObject(log);
   expect(await client.get(stock, 'desk')).toMatchObject(log[1] as object);
   const table = client.table(stock);
   await table.ready();

@@ -1,5 +1,6 @@
 import { type Client, connect, defineTopic, RecordError } from '@millrace/client';
 import { StreamSource } from '@millrace/client/internal/react/stream';
+import * as lowLevel from '@millrace/client/low-level';
 import { schemaRegistry } from '@millrace/client/registry';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -79,8 +80,8 @@ const readers: Record<string, (topic: Numbers, options: Options) => Promise<unkn
     return values;
   },
   queue: (topic, options) => take(client.queue({ group: topic.name, topics: [topic], from, ...options })),
-  fetch: async (topic, options) => take((await client.fetch({ topic, partition: 0, offset: 0, ...options })).records),
-  read: (topic, options) => take(client.read({ topic, partition: 0, ...options })),
+  fetch: async (topic, options) => take((await lowLevel.fetch(client, { topic, partition: 0, offset: 0, ...options })).records),
+  read: (topic, options) => take(lowLevel.read(client, { topic, partition: 0, ...options })),
   history: async (topic, options) => take((await client.history(topic, options)).records),
   async table(topic, options) {
     const table = client.table(topic, options);
@@ -166,7 +167,7 @@ test('a record is reported once if its batch is iterated twice, and not at all i
     .batches()
     .next();
   expect([await take(batch.records), await take(batch.records), invalid.splice(0)]).toEqual([[1], [1], [1]]);
-  expect([await take(client.read({ topic, partition: 0, endOffset: 1, onError })), invalid]).toEqual([[1], []]);
+  expect([await take(lowLevel.read(client, { topic, partition: 0, endOffset: 1, onError })), invalid]).toEqual([[1], []]);
 });
 
 test("an invalid value removes its key's row from a table, and a key that is not UTF-8 is left out", async () => {

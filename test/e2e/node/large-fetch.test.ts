@@ -1,4 +1,5 @@
 import { connect } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
@@ -19,12 +20,12 @@ test('anomaly 14: a reader gets past the largest allowed batch, however small it
     if (sizes.length === 2) break;
   }
   expect(sizes).toEqual([14 << 20, 9]);
-  const fetched = await sdk.fetch({ topic: 't', partition: 0, offset: 0, maxBytes: 1 });
+  const fetched = await fetch(sdk, { topic: 't', partition: 0, offset: 0, maxBytes: 1 });
   expect([...fetched.records].map(({ value }) => value?.length)).toEqual([14 << 20]);
   const consumers = [1, 2].map(() => sdk.consumer({ topics: ['t'], from: 'beginning' }));
   const firsts = await Promise.all(consumers.map((consumer) => consumer[Symbol.asyncIterator]().next()));
   expect(firsts.map(({ value }) => value?.offset)).toEqual([0, 0]);
-  await expect(sdk.fetch({ topic: 't', partition: 0, offset: 9 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
+  await expect(fetch(sdk, { topic: 't', partition: 0, offset: 9 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
   await expect(sdk.admin.describeTopic('nowhere')).rejects.toMatchObject({ code: 'unknown-topic', retriable: false });
   await sdk.close();
   const client = await Client.open(Number(node.gateway.split(':')[1]));

@@ -3,6 +3,7 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type Client, connect } from '@millrace/client';
 import { schemaTypes } from '@millrace/client/internal/registry/schema';
+import { fetch } from '@millrace/client/low-level';
 import { type SchemaRegistry, schemaRegistry } from '@millrace/client/registry';
 import { start, Topology } from '@millrace/streams';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -47,7 +48,7 @@ test.each(schemaTypes)('%s: keys, values and tombstones round-trip', async (type
   for (const value of [order, null]) await client.producer({ keySerializer, valueSerializer }).send({ topic, key: order, value });
   const keyDeserializer = registry.deserializer({ longs: 'number' });
   const valueDeserializer = registry.deserializer({ longs: 'number', readerSchema: schema });
-  const { records } = await client.fetch({ topic, partition: 0, offset: 0, keyDeserializer, valueDeserializer });
+  const { records } = await fetch(client, { topic, partition: 0, offset: 0, keyDeserializer, valueDeserializer });
   expect([...records]).toMatchObject([
     { key: order, value: order },
     { key: order, value: null },
@@ -179,7 +180,7 @@ describe('when a new schema appears while the registry is unreachable', () => {
     await consumer.close();
     expect((await next).done).toBe(true);
     link.dropped = 0;
-    const fetching = client.fetch({ topic, partition: 0, offset: 0, valueDeserializer: unreliable.deserializer() });
+    const fetching = fetch(client, { topic, partition: 0, offset: 0, valueDeserializer: unreliable.deserializer() });
     await expect.poll(() => link.dropped, patiently).toBeGreaterThan(1);
     link.isDown = false;
     expect([...(await fetching).records]).toMatchObject([{ value: { a: 1 } }]);
@@ -248,6 +249,6 @@ test('produce encodes and consume decodes, while other binary data and copies ke
   expect(jsonLinesOf(printed).map((line) => line['decodedValue'])).toEqual([large, undefined, undefined, undefined]);
   await out(['produce', 'copy', '--json'], printed);
   const valuesOf = async (topic: string) =>
-    [...(await client.fetch({ topic, partition: 0, offset: 0 })).records].map(({ value }) => value);
+    [...(await fetch(client, { topic, partition: 0, offset: 0 })).records].map(({ value }) => value);
   expect(await valuesOf('copy')).toEqual(await valuesOf('cli'));
 });

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { connect, text } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { recordLimitConfigs } from '@millrace/protocol/produce-rules';
 import { type Stream, serdes, session, Topology, type TopologyOptions, tumbling } from '@millrace/streams';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -44,7 +45,7 @@ const send = (fixture: StreamsFixture, topic: string, events: readonly Event[], 
   );
 
 async function read({ client }: StreamsFixture, topic: string) {
-  const { records } = await client.fetch({ topic, partition: 0, offset: 0, valueDeserializer: text.deserialize });
+  const { records } = await fetch(client, { topic, partition: 0, offset: 0, valueDeserializer: text.deserialize });
   return [...records];
 }
 

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import * as lowLevel from '@millrace/client/low-level';
 import { type Application, ProcessingError, serdes, Topology, tumbling } from '@millrace/streams';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { runCommand } from '../../support/cli/command.js';
@@ -186,20 +187,19 @@ test('a global table is not loaded without a key that is replaced and compacted 
   await client.admin.alterTopicConfigs('names', eagerCompaction);
   for (const key of ['k', 'other']) await fixture.send('names', [[key, '"old"']]);
   await fixture.send('orders', [['k', '1']]);
-  const prototype = Object.getPrototypeOf(client) as typeof client;
-  const { fetch } = prototype;
-  const spy = vi.spyOn(prototype, 'fetch').mockImplementation(async function (this: typeof client, request) {
-    if (request.topic !== 'names') return fetch.call(this, request);
+  const { fetch } = lowLevel;
+  const spy = vi.spyOn(lowLevel, 'fetch').mockImplementation(async (reader, request) => {
+    if (request.topic !== 'names') return fetch(reader, request);
     spy.mockRestore();
     // The new record is too far away for one fetch.
     for (const key of numbers(20)) await fixture.send('names', [[`large-${key}`, `"${randomBytes(300_000).toString('hex')}"`]]);
     await fixture.send('names', [['k', '"new"']]);
     const firstOffset = async () => {
       await fixture.send('names', [['last', '""']]);
-      return [...(await client.fetch({ topic: 'names', partition: 0, offset: 0 })).records][0]?.offset;
+      return [...(await lowLevel.fetch(client, { topic: 'names', partition: 0, offset: 0 })).records][0]?.offset;
     };
     await expect.poll(firstOffset, patience).toBe(1);
-    return fetch.call(this, request);
+    return fetch(reader, request);
   });
   const topology = new Topology();
   topology
@@ -310,7 +310,7 @@ test.each(guarantees)('%s: a bad record stops the application, or goes to the de
   expect(await failure).toMatchObject({ topic: 'in', partition: 0, offset: 1 });
   await fixture.start(copy(new Topology({ onError: { deadLetterTopic: 'dead' } })), { guarantee });
   await expect.poll(() => fixture.latest('out'), patience).toEqual({ a: 1, c: 3 });
-  const dead = async () => [...(await fixture.client.fetch({ topic: 'dead', partition: 0, offset: 0 })).records];
+  const dead = async () => [...(await lowLevel.fetch(fixture.client, { topic: 'dead', partition: 0, offset: 0 })).records];
   await expect.poll(dead, patience).toHaveLength(1);
   expect((await dead())[0]?.headers.map(({ name }) => name)).toContain('__streams.errors.offset');
 });

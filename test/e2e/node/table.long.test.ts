@@ -4,6 +4,7 @@ import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { setTimeout } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { afterAll, expect, test } from 'vitest';
 import { residentKibOf } from '../../../bench/harness/meters/processes.js';
 import { eagerCleaner, eagerCompaction } from '../../support/compacted-topic.js';
@@ -51,7 +52,7 @@ test('a table that was away while compaction removed a tombstone drops that key'
   );
   await expect(aborted).rejects.toThrow('no');
   const stored = async () => [
-    ...(await writer.fetch({ topic: 't', partition: 0, offset: 0, isolation: 'read_uncommitted', ...asText })).records,
+    ...(await fetch(writer, { topic: 't', partition: 0, offset: 0, isolation: 'read_uncommitted', ...asText })).records,
   ];
   await expect.poll(stored, patience).toMatchObject([
     { key: 'kept', timestamp: 1000 },
@@ -105,7 +106,7 @@ test('a table too large for the node drops a key whose tombstone is removed duri
   const { offset = 0 } = await producer.send({ topic: 't', key: 'gone', value: null });
   // These push the tombstone out of the node's memory.
   await fill('after', 2000);
-  const keyAtTombstone = async () => [...(await writer.fetch({ topic: 't', partition: 0, offset, ...asText })).records][0]?.key;
+  const keyAtTombstone = async () => [...(await fetch(writer, { topic: 't', partition: 0, offset, ...asText })).records][0]?.key;
   await expect.poll(keyAtTombstone, patience).toBe('after0');
   expect(table.status).toBe('loading');
   isSlow = false;

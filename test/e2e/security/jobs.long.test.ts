@@ -1,4 +1,5 @@
 import { type Client, connect } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { commandsAt } from '../../support/cli/command.js';
@@ -46,7 +47,7 @@ test('a job outlasts a new password, pauses while an ACL denies its host, and se
   await jobs.untilRunning();
   await root.cancel('acls', 'tick');
   const timestamps = [];
-  for await (const { timestamp } of root.read({ topic: 'acls', partition: 0, from: { offset: pausedEnd } }))
+  for await (const { timestamp } of read(root, { topic: 'acls', partition: 0, from: { offset: pausedEnd } }))
     timestamps.push(timestamp);
   // Three runs span at least one whole interval.
   expect((timestamps[2] ?? 0) - (timestamps[0] ?? 0)).toBeGreaterThanOrEqual(20);
@@ -127,7 +128,7 @@ test("without security, many small jobs share their client id's quota in turns, 
   const offset = await jobs.end();
   await expect.poll(jobs.end, patience).toBeGreaterThan(offset + 2 * ids.length);
   const keys = [];
-  for await (const { key } of other.read({ topic: 'small', partition: 0, from: { offset } })) keys.push(String(key));
+  for await (const { key } of read(other, { topic: 'small', partition: 0, from: { offset } })) keys.push(String(key));
   expect(new Set(keys.slice(0, 2 * ids.length)).size).toBe(ids.length);
   // A run costs at least 100 bytes. A slow machine only raises this bound.
   expect(100 * ((await jobs.end()) - offset)).toBeLessThan(rate * (2 + (performance.now() - startMs) / 1000));

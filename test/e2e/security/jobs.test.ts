@@ -1,4 +1,5 @@
 import { type Client, connect, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
@@ -21,7 +22,7 @@ beforeAll(async () => {
 
 async function auditedFor(topic: string) {
   const events = [];
-  for await (const { value } of root.read({ topic: '__audit_log', partition: 3, valueDeserializer: text.deserialize }))
+  for await (const { value } of read(root, { topic: '__audit_log', partition: 3, valueDeserializer: text.deserialize }))
     events.push(JSON.parse(value ?? ''));
   return events
     .filter(({ details }) => details.topic === topic)

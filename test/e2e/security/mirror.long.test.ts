@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { systemClock } from '@millrace/common/clock';
 import { sourceMechanisms } from '@millrace/protocol/admin/mirror';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
@@ -87,7 +88,7 @@ test('mirrors work between secured clusters with the documented ACLs, are audite
     await atSource.producer().send({ topic: mode, value: 'a' });
     await run('mirror', 'create', mode, '--mode', mode, '--topics', mode, ...login, '--from-ssl-ca', join(directory, 'ca.pem'));
     await eventually(async () =>
-      expect([...(await alice.fetch({ topic: mode, partition: 0, offset: 0 })).records]).toHaveLength(1),
+      expect([...(await fetch(alice, { topic: mode, partition: 0, offset: 0 })).records]).toHaveLength(1),
     );
   }
   await expect(alice.admin.deleteTopic('__mirror_positions')).rejects.toMatchObject(denied);
@@ -106,7 +107,7 @@ test('mirrors work between secured clusters with the documented ACLs, are audite
   expect(
     [audit, await run('mirror', 'list', '--json'), await run('mirror', 'status', '--json'), ...node.log].join(),
   ).not.toContain(password);
-  await expect(alice.fetch({ topic: '__mirrors', partition: 0, offset: 0 })).rejects.toMatchObject({
+  await expect(fetch(alice, { topic: '__mirrors', partition: 0, offset: 0 })).rejects.toMatchObject({
     code: 'topic-authorization-failed',
   });
 });

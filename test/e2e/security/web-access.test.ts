@@ -1,5 +1,6 @@
 import { request as httpRequest } from 'node:http';
 import { connect, type Client as SdkClient } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/users';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -82,7 +83,7 @@ describe('on a secured node', () => {
           alice.consumer({ topics: [topic] }).ready(),
           alice.consumer({ group: `group-${topic}`, topics: [topic] }).ready(),
           alice.queue({ group: `queue-${topic}`, topics: [topic] }).ready(),
-          alice.fetch({ topic, partition: 0, offset: 0 }),
+          fetch(alice, { topic, partition: 0, offset: 0 }),
           alice.producer().send({ topic, value: 'x' }),
           alice.admin.deleteTopic(topic),
         ].map((call) =>
@@ -124,7 +125,7 @@ describe('on a secured node', () => {
     await first.ready().then(() => first.close());
     await setAcls(acls, worker);
     await (await queueOf('dlq.jobs')[Symbol.asyncIterator]().next()).value.reject();
-    const { records } = await admin.fetch({ topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
+    const { records } = await fetch(admin, { topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
     expect(Array.from(records, ({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
     alice.destroy();
   });

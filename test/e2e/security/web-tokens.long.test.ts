@@ -1,5 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, text } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { deleteAcls } from '@millrace/protocol/kafka/schema/acls';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
@@ -71,7 +72,7 @@ test('a token for one topic reads only that, ends its subscription when it expir
     .consumer({ topics: ['prices'], from: 'beginning', valueDeserializer: text.deserialize })
     [Symbol.asyncIterator]();
   await records.next();
-  await expect(page.fetch({ topic: 'salaries', partition: 0, offset: 0 })).rejects.toMatchObject({
+  await expect(fetch(page, { topic: 'salaries', partition: 0, offset: 0 })).rejects.toMatchObject({
     name: 'AuthorizationError',
   });
   await expect(page.admin.issueToken()).rejects.toMatchObject({ name: 'AuthorizationError' });

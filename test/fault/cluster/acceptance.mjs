@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual, promisify } from 'node:util';
+import { read } from '@millrace/client/low-level';
 import { startNode } from '../../support/node-process.mjs';
 import { shippedRules, startPrometheus } from '../../support/prometheus.mjs';
 import { ledger } from '../../support/transactions/workload.mjs';
@@ -314,7 +315,7 @@ class Operator {
  */
 async function readPartition(client, topic, partition) {
   const lines = [];
-  for await (const { offset, timestamp, value } of client.read({ topic, partition, from: 'beginning' }))
+  for await (const { offset, timestamp, value } of read(client, { topic, partition, from: 'beginning' }))
     lines.push(`${partition}@${offset} ${timestamp} ${Buffer.from(value ?? [])}`);
   return lines;
 }

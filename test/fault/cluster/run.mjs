@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { read } from '@millrace/client/low-level';
 import { acceptanceOptionsOf, createBackupKey, runAcceptance } from './acceptance.mjs';
 import { admin, adminAt, monotonicMs, until } from './built.mjs';
 import { Churn } from './churn.mjs';
@@ -300,7 +301,7 @@ export class FaultCampaign {
       const name = `${topic}-${partition}`;
       /** @type {string[]} */
       const log = [];
-      for await (const { offset, value } of client.read({ topic, partition, from: 'beginning' })) {
+      for await (const { offset, value } of read(client, { topic, partition, from: 'beginning' })) {
         if (offset !== log.length) throw new Error(`the final read of ${name} returned offset ${offset} after ${log.length - 1}`);
         log.push(Buffer.from(value?.subarray(0, value.indexOf(0x20)) ?? []).toString());
       }

@@ -1,6 +1,7 @@
 // A `buffered` topic that really loses its page cache when all nodes lose power. This is the only loss that the campaign
 // excuses: the last records before such a power cut.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { read } from '@millrace/client/low-level';
 
 /** @typedef {{ value: string, ackedMs: number }} Acked */
 
@@ -44,7 +45,7 @@ export class VolatileTopic {
     const acks = [...this.#acks];
     if (acks.length === 0) return;
     const stored = new Set();
-    for await (const { value } of client.read({ topic, partition: 0, from: 'beginning' }))
+    for await (const { value } of read(client, { topic, partition: 0, from: 'beginning' }))
       stored.add(Buffer.from(value ?? []).toString());
     for (const loss of findUnexcusedLosses(acks, stored, this.#cutsMs)) report.onViolation('lost-write', `${topic}: ${loss}`);
     const lostCount = acks.filter(({ value }) => !stored.has(value)).length;

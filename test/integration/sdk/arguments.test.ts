@@ -1,4 +1,5 @@
 import { connect, InvalidArgumentError, json } from '@millrace/client';
+import { fetch, read } from '@millrace/client/low-level';
 import { expect, expectTypeOf, test } from 'vitest';
 import { connectToModel } from './model-client.js';
 import { ModelServer } from './model-server.js';
@@ -10,6 +11,7 @@ type Untyped = any;
 type Call = (client: Untyped) => unknown;
 
 const untypedConnect: Untyped = connect;
+const untyped: Untyped = { fetch, read };
 const send = (record: unknown) => (client: Untyped) => client.producer().send(record);
 const consumer = (client: Untyped) => client.consumer({ topics: ['t'] });
 const partition = { topic: 't', partition: 0 };
@@ -97,12 +99,15 @@ test.each<readonly [string, Call]>([
 
   [
     "fetch: unknown option 'maxByte'; did you mean 'maxBytes'?",
-    (client) => client.fetch({ ...partition, offset: 0, maxByte: 1 }),
+    (client) => untyped.fetch(client, { ...partition, offset: 0, maxByte: 1 }),
   ],
-  ['fetch: partition must be a non-negative integer, not undefined', (client) => client.fetch({ topic: 't', offset: 0 })],
-  ["fetch: offset must be an offset or a position, not '0'", (client) => client.fetch({ ...partition, offset: '0' })],
-  ["read: unknown option 'offset'; did you mean 'from'?", (client) => client.read({ ...partition, offset: 5 })],
-  ['invalid start position', (client) => client.read({ ...partition, from: { offset: 1, until: 2 } })],
+  [
+    'fetch: partition must be a non-negative integer, not undefined',
+    (client) => untyped.fetch(client, { topic: 't', offset: 0 }),
+  ],
+  ["fetch: offset must be an offset or a position, not '0'", (client) => untyped.fetch(client, { ...partition, offset: '0' })],
+  ["read: unknown option 'offset'; did you mean 'from'?", (client) => untyped.read(client, { ...partition, offset: 5 })],
+  ['invalid start position', (client) => untyped.read(client, { ...partition, from: { offset: 1, until: 2 } })],
 
   ["unknown option 'numPartitions'; did you mean 'partitions'?", ({ admin }) => admin.createTopic('u', { numPartitions: 6 })],
   ['createTopic: the topic must be a string, not an object', ({ admin }) => admin.createTopic({ topic: 'u' })],
@@ -169,12 +174,12 @@ test('json takes the type of the value as a type argument, and null is a tombsto
     .toEqualTypeOf<Order | null>();
   await producer.send({ ...partition, value: { sum: 3 } });
   await producer.send({ ...partition, key: 'k', value: null });
-  const typed = await client.fetch({ ...partition, offset: 0, valueDeserializer: json.deserialize<Order | null> });
+  const typed = await fetch(client, { ...partition, offset: 0, valueDeserializer: json.deserialize<Order | null> });
   const values = [...typed.records].map(({ value }) => value);
   expectTypeOf(values).toEqualTypeOf<(Order | null)[]>();
   expect(values).toEqual([{ sum: 3 }, null]);
-  const [tombstone] = (await client.fetch({ ...partition, offset: 1 })).records;
+  const [tombstone] = (await fetch(client, { ...partition, offset: 1 })).records;
   expect(tombstone?.value).toBeNull();
-  const untyped = await client.fetch({ ...partition, offset: 0, valueDeserializer: json.deserialize });
+  const untyped = await fetch(client, { ...partition, offset: 0, valueDeserializer: json.deserialize });
   expectTypeOf([...untyped.records].map(({ value }) => value)).toEqualTypeOf<unknown[]>();
 });

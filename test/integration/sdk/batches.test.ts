@@ -1,5 +1,6 @@
 import type { StartPosition } from '@millrace/client/internal/core/consumer/positions';
 import type { BatchMetadata } from '@millrace/client/internal/core/producer/open-batch';
+import { rawBatches } from '@millrace/client/low-level';
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import type { CompressionName } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
@@ -25,7 +26,7 @@ async function setUp(compression: CompressionName = 'none') {
     const consumer = client.consumer({ topics: [{ topic: 't', partitions: [0], from }] });
     const values: string[] = [];
     let nextOffset = 0;
-    for await (const batch of consumer.rawBatches()) {
+    for await (const batch of rawBatches(consumer)) {
       for (let scan = batch.next(); scan !== undefined; scan = batch.next()) {
         values.push(Buffer.from(scan.bytes.subarray(scan.valueFrom, scan.valueEnd)).toString());
       }

@@ -1,4 +1,5 @@
 import { type Skip, text } from '@millrace/client/internal/core/index';
+import * as lowLevel from '@millrace/client/low-level';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
 import { storeBatch, storeMarker } from './compacted-batches.js';
@@ -35,9 +36,9 @@ test('consumers and reads return exactly the surviving records of a compacted lo
   const consumer = client.consumer({ topics: ['t'], from: 'beginning', ...asText, onSkip });
   const [consumed, read]: [unknown[], unknown[]] = [[], []];
   for await (const record of consumer) consumed.push(record);
-  for await (const record of client.read({ topic: 't', partition: 0, maxBytes: 1, ...asText })) read.push(record);
+  for await (const record of lowLevel.read(client, { topic: 't', partition: 0, maxBytes: 1, ...asText })) read.push(record);
   expect(consumed).toMatchObject(expected);
   expect(read).toMatchObject(expected);
   expect(skips.map(({ nextOffset }) => nextOffset)).toEqual([26, 40]);
-  expect((await client.fetch({ topic: 't', partition: 0, offset: 24 })).next.offset).toBe(40);
+  expect((await lowLevel.fetch(client, { topic: 't', partition: 0, offset: 24 })).next.offset).toBe(40);
 });

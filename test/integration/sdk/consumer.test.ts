@@ -7,6 +7,7 @@ import type { Position, StartPosition } from '@millrace/client/internal/core/con
 import type { RecordError } from '@millrace/client/internal/core/errors';
 import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { json, text } from '@millrace/client/internal/core/serde';
+import * as lowLevel from '@millrace/client/low-level';
 import { systemClock } from '@millrace/common/clock';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
@@ -502,10 +503,10 @@ test.each(['key', 'value'] as const)('a %s that cannot be deserialized gives an 
   const consume = () => client.consumer({ topics: [{ topic: 't', partitions: [0] }], from, ...deserializer });
   await expectRecordError(() => consume()[Symbol.asyncIterator]().next());
   await expectRecordError(async () => [...(await consume().batches().next()).value.records]);
-  await expectRecordError(async () => [...(await client.fetch({ ...source, offset: 1 })).records]);
+  await expectRecordError(async () => [...(await lowLevel.fetch(client, { ...source, offset: 1 })).records]);
   await expectRecordError(() =>
-    client
-      .read({ ...source, from })
+    lowLevel
+      .read(client, { ...source, from })
       [Symbol.asyncIterator]()
       .next(),
   );

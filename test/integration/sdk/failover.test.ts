@@ -1,4 +1,5 @@
 import { type Client, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../support/control-plane/scheduler.js';
 import { ModelNodes } from './model-nodes.js';
@@ -115,7 +116,7 @@ describe('choosing a node', () => {
       model.server.administer = administer;
       return { listOffsets: { offsets: [{ error: wireError('offset-not-available') }] } };
     };
-    const first = client.read({ topic: 't', partition: 0, endOffset: 0 }).next();
+    const first = read(client, { topic: 't', partition: 0, endOffset: 0 }).next();
     await model.run(1000);
     expect(await first).toMatchObject({ done: true });
   });

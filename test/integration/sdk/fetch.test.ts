@@ -3,6 +3,7 @@ import type { FetchResult } from '@millrace/client/internal/core/consumer/fetch'
 import type { Position } from '@millrace/client/internal/core/consumer/positions';
 import { rethrow } from '@millrace/client/internal/core/invalid-records';
 import { json, text } from '@millrace/client/internal/core/serde';
+import { fetch, read } from '@millrace/client/low-level';
 import type { CompressionName } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
 import { connectToModel, sleep } from './model-client.js';
@@ -35,7 +36,7 @@ for (const compression of ['none', 'gzip'] as const) {
     const values: (string | null)[] = [];
     let fetches = 0;
     for (let at: number | Position = 37; ; fetches++) {
-      const fetched: FetchResult<unknown, string | null> = await client.fetch({ ...asText, offset: at, maxBytes: 300 });
+      const fetched: FetchResult<unknown, string | null> = await fetch(client, { ...asText, offset: at, maxBytes: 300 });
       const got = Array.from(fetched.records, ({ value }) => value);
       expect([...fetched.records].length).toBe(got.length);
       expect(fetched).toMatchObject({ logStartOffset: 0, highWatermark: 100, event: undefined });
@@ -50,31 +51,31 @@ for (const compression of ['none', 'gzip'] as const) {
 
 test('rejects invalid fetches, and reports positions that are no longer in the log as events', async () => {
   const { server, client, partition } = await setUp(50);
-  await expect(client.fetch({ ...asText, offset: -1 })).rejects.toMatchObject({ code: 'invalid-argument' });
-  await expect(client.fetch({ ...asText, offset: 0, maxBytes: 0 })).rejects.toMatchObject({ code: 'invalid-argument' });
-  await expect(client.fetch({ ...asText, offset: 99 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
-  await expect(client.fetch({ ...asText, topic: 'no', offset: 0 })).rejects.toMatchObject({
+  await expect(fetch(client, { ...asText, offset: -1 })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(fetch(client, { ...asText, offset: 0, maxBytes: 0 })).rejects.toMatchObject({ code: 'invalid-argument' });
+  await expect(fetch(client, { ...asText, offset: 99 })).rejects.toMatchObject({ code: 'offset-out-of-range' });
+  await expect(fetch(client, { ...asText, topic: 'no', offset: 0 })).rejects.toMatchObject({
     code: 'unknown-topic',
     retriable: false,
   });
 
-  const end = (await client.fetch({ ...asText, offset: 0 })).next;
+  const end = (await fetch(client, { ...asText, offset: 0 })).next;
   partition.trim(20);
-  const lost = await client.fetch({ ...asText, offset: 3 });
+  const lost = await fetch(client, { ...asText, offset: 3 });
   expect(lost).toMatchObject({
     event: { type: 'offset-out-of-range', requestedOffset: 3 },
     next: { offset: partition.logStart },
   });
   partition.truncate(partition.batches.at(-1)?.base ?? 0);
   const cutAt = partition.end;
-  expect((await client.fetch({ ...asText, offset: end })).event).toMatchObject({
+  expect((await fetch(client, { ...asText, offset: end })).event).toMatchObject({
     type: 'truncated',
     requestedOffset: 50,
     offset: cutAt,
   });
   server.replace('t', 1);
   const { topicId } = server.topic('t');
-  const recreated = await client.fetch({ ...asText, offset: end });
+  const recreated = await fetch(client, { ...asText, offset: end });
   expect(recreated).toMatchObject({ event: { type: 'topic-recreated', topicId }, next: { topicId, offset: 0 } });
   expect([...recreated.records]).toEqual([]);
 });
@@ -83,14 +84,14 @@ test('retries a fetch after reconnecting, and rejects it when aborted', async ()
   const { server, client } = await setUp(3);
   let messages = 0;
   server.breaksAfter = () => ++messages === 1;
-  expect(Array.from((await client.fetch({ ...asText, offset: 0 })).records, ({ value }) => value)).toEqual(numbers(3));
+  expect(Array.from((await fetch(client, { ...asText, offset: 0 })).records, ({ value }) => value)).toEqual(numbers(3));
   server.isUp = false;
   server.dropAllConnections();
   const stop = new AbortController();
-  const waiting = client.fetch({ ...asText, offset: 0, signal: stop.signal });
+  const waiting = fetch(client, { ...asText, offset: 0, signal: stop.signal });
   stop.abort(new Error('enough'));
   await expect(waiting).rejects.toThrow('enough');
-  await expect(client.fetch({ ...asText, offset: 0, signal: stop.signal })).rejects.toThrow('enough');
+  await expect(fetch(client, { ...asText, offset: 0, signal: stop.signal })).rejects.toThrow('enough');
 });
 
 for (const from of ['beginning', { offset: 0 }] as const) {
@@ -99,7 +100,7 @@ for (const from of ['beginning', { offset: 0 }] as const) {
     server.isUp = false;
     server.dropAllConnections();
     const stop = new AbortController();
-    const reading = all(client.read({ ...asText, from, signal: stop.signal }));
+    const reading = all(read(client, { ...asText, from, signal: stop.signal }));
     await sleep(5);
     stop.abort();
     expect(await reading).toEqual([]);
@@ -111,35 +112,35 @@ test('returns the batches before a corrupt one', async () => {
   await producer.send({ topic: 't', partition: 0, value: 'bad' });
   const bytes = partition.batches[1]?.bytes;
   bytes?.set([0x7a], bytes.length - 2);
-  const { records, next } = await client.fetch({ ...asText, offset: 0 });
+  const { records, next } = await fetch(client, { ...asText, offset: 0 });
   expect([Array.from(records, ({ value }) => value), next.offset]).toEqual([['0'], 1]);
-  await expect(client.fetch({ ...asText, offset: next })).rejects.toMatchObject({ code: 'corrupt-data' });
+  await expect(fetch(client, { ...asText, offset: next })).rejects.toMatchObject({ code: 'corrupt-data' });
 });
 
 test('reads a range up to the initial end of the log or to a given offset', async () => {
   const { server, client, producer, partition } = await setUp(100);
   const values: (string | null)[] = [];
-  for await (const { value } of client.read({ ...asText, maxBytes: 500 })) {
+  for await (const { value } of read(client, { ...asText, maxBytes: 500 })) {
     // Records produced during the read are outside the range.
     if (values.length === 0) await producer.send({ topic: 't', partition: 0, value: 'later' });
     values.push(value);
   }
   expect(values).toEqual(numbers(100));
-  expect(await all(client.read({ ...asText, from: { offset: 41 }, endOffset: 44 }))).toEqual(['41', '42', '43']);
-  expect(await all(client.read({ ...asText, from: { offset: 99 }, endOffset: 5000 }))).toEqual(['99', 'later']);
-  expect(await all(client.read({ ...asText, from: 'end' }))).toEqual([]);
-  expect(await all(client.read({ ...asText, from: { offset: 7 }, endOffset: 7 }))).toEqual([]);
+  expect(await all(read(client, { ...asText, from: { offset: 41 }, endOffset: 44 }))).toEqual(['41', '42', '43']);
+  expect(await all(read(client, { ...asText, from: { offset: 99 }, endOffset: 5000 }))).toEqual(['99', 'later']);
+  expect(await all(read(client, { ...asText, from: 'end' }))).toEqual([]);
+  expect(await all(read(client, { ...asText, from: { offset: 7 }, endOffset: 7 }))).toEqual([]);
 
   const events: ConsumerEvent[] = [];
   const onEvent = (event: ConsumerEvent) => events.push(event);
   partition.trim(90);
-  const kept = await all(client.read({ ...asText, from: { offset: 0 }, endOffset: 95, onEvent }));
+  const kept = await all(read(client, { ...asText, from: { offset: 0 }, endOffset: 95, onEvent }));
   expect(kept).toEqual(numbers(95 - partition.logStart, partition.logStart));
   expect(events).toMatchObject([{ type: 'offset-out-of-range', requestedOffset: 0, offset: partition.logStart }]);
 
-  const position = (await client.fetch({ ...asText, offset: 95 })).next;
+  const position = (await fetch(client, { ...asText, offset: 95 })).next;
   server.replace('t', 1);
-  await expect(all(client.read({ ...asText, from: position, endOffset: 5000 }))).rejects.toMatchObject({
+  await expect(all(read(client, { ...asText, from: position, endOffset: 5000 }))).rejects.toMatchObject({
     code: 'stale-topic-id',
   });
 });
@@ -148,14 +149,14 @@ test('an abort ends a range read without an error, and an onError that throws fa
   const { client } = await setUp(10);
   const stop = new AbortController();
   const values: (string | null)[] = [];
-  for await (const { value } of client.read({ ...asText, signal: stop.signal })) {
+  for await (const { value } of read(client, { ...asText, signal: stop.signal })) {
     values.push(value);
     if (values.length === 3) stop.abort();
   }
   expect(values).toEqual(numbers(3));
-  expect(await all(client.read({ ...asText, signal: stop.signal }))).toEqual([]);
+  expect(await all(read(client, { ...asText, signal: stop.signal }))).toEqual([]);
   await client.producer().send({ topic: 't', partition: 0, value: '{' });
-  const reading = client.read({
+  const reading = read(client, {
     topic: 't',
     partition: 0,
     from: { offset: 10 },

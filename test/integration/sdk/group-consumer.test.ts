@@ -1,4 +1,5 @@
 import { CommitFailedError, TransactionAbortedError } from '@millrace/client/internal/core/index';
+import { rawBatches } from '@millrace/client/low-level';
 import { describe, expect, test, vi } from 'vitest';
 import { until } from './model-client.js';
 import { joinModelGroup } from './model-group.js';
@@ -486,7 +487,7 @@ describe('maxPollIntervalMs', () => {
     'a concurrent handler': (consumer, handle) => consumer.run({ concurrency: 4, eachMessage: ({ offset }) => handle(offset) }),
     'a record loop': (consumer, handle) => loopOver(consumer, ({ offset }) => handle(offset)),
     'a batch loop': (consumer, handle) => loopOver(consumer.batches(), ({ nextOffset }) => handle(nextOffset - 2)),
-    'a raw batch loop': (consumer, handle) => loopOver(consumer.rawBatches(), ({ nextOffset }) => handle(nextOffset - 2)),
+    'a raw batch loop': (consumer, handle) => loopOver(rawBatches(consumer), ({ nextOffset }) => handle(nextOffset - 2)),
   };
 
   test.each(Object.entries(ways))(

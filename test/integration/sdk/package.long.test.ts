@@ -59,7 +59,7 @@ function readmeProgram(): string {
   );
   const imports = new Set(blocks.flatMap((code) => code.match(/^import .*$/gm) ?? []));
   const names = [...imports].flatMap((line) => /\{ (.*) \} from '@millrace\/client'/.exec(line)?.[1]?.split(', ') ?? []);
-  const others = [...imports].filter((line) => !line.includes('@millrace/client'));
+  const others = [...imports].filter((line) => !/@millrace\/client(?!\/low-level)/.test(line));
   const given =
     'client: Client, producer: Producer, consumer: Consumer, lines: string[], stock: DeclaredTopic<{ count: number }>, ' +
     'orders: DeclaredTopic, emails: DeclaredTopic';
@@ -89,6 +89,7 @@ test('npm installs the package by folder path outside the clone, and the SDK and
     for (const type of ['AVRO', 'PROTOBUF', 'JSON']) await loadFormat(type);
     schemaRegistry().deserializer();
     (await import('@millrace/client/admin')).adminClient();
+    await import('@millrace/client/low-level');
     console.log(await connect('127.0.0.1:1', { connectTimeoutMs: 1 }).catch(({ code }) => code));`;
   expect(run(process.execPath, ['--input-type=module', '-e', script], project)).toBe('connection-failed\n');
 });

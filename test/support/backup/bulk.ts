@@ -1,5 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import type { Client } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import type { FaultProxy, ProxiedRequest } from '../s3/fault-proxy.js';
 
 const valueSize = 2 ** 16;
@@ -20,7 +21,7 @@ export async function writeBulk(client: Client, mebibytes: number): Promise<void
 export async function hashBulk(client: Client): Promise<string> {
   const hash = createHash('sha256');
   for (let position = 0; ;) {
-    const { records, next, highWatermark } = await client.fetch({ topic: 'bulk', partition: 0, offset: position });
+    const { records, next, highWatermark } = await fetch(client, { topic: 'bulk', partition: 0, offset: position });
     for (const { offset, timestamp, value } of records) hash.update(`${offset} ${timestamp}`).update(value ?? '');
     position = next.offset;
     if (position >= highWatermark) return `${position} ${hash.digest('hex')}`;

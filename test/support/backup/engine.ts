@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { type Client, text } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
+import { fetch } from '@millrace/client/low-level';
 import type { ObjectStore } from '@millrace/common/s3/client';
 import { expect } from 'vitest';
 import { type BackupChunk, type ChunkIndex, readManifest } from '../../../ts/services/backup/bucket/manifest.js';
@@ -60,7 +61,7 @@ export async function readRecords(client: Client, topic: string, partition = 0) 
   const records: { offset: number; timestamp: number; key: string | null; value: string | null }[] = [];
   const options = { topic, partition, keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
   for (let position = 0; ;) {
-    const fetched = await client.fetch({ ...options, offset: position, isolation: 'read_committed' });
+    const fetched = await fetch(client, { ...options, offset: position, isolation: 'read_committed' });
     for (const { offset, timestamp, key, value } of fetched.records) records.push({ offset, timestamp, key, value });
     position = fetched.next.offset;
     if (fetched.event !== undefined) continue;

@@ -4,6 +4,7 @@
 // Every written value is unique, so a value names its write, and a condition on an offset is a condition on a value.
 
 import { type Client, ConflictError, DeliveryUncertainError, MillraceError, type Producer, text } from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 
 /** Nothing is compacted while a test runs, so the log keeps every write. */
 export const stateConfigs = {
@@ -129,7 +130,7 @@ export class StateHistory {
   async readLog(client: Client): Promise<readonly LoggedWrite[]> {
     const log = [];
     for (const { partition } of (await client.admin.describeTopic(this.topic)).partitions) {
-      const records = client.read({ topic: this.topic, partition, keyDeserializer: text.deserialize, ...asText });
+      const records = lowLevel.read(client, { topic: this.topic, partition, keyDeserializer: text.deserialize, ...asText });
       for await (const { key, value, offset, headers } of records) {
         const id = headers.find(({ name }) => name === 'id')?.value;
         log.push({ id: id ? Buffer.from(id).toString() : String(value), key: String(key), value: value ?? absent, offset });

@@ -1,4 +1,6 @@
 // Several transactional clients on one cluster, and the checks that their history needs from that cluster.
+
+import * as lowLevel from '@millrace/client/low-level';
 import { loadBuilt } from '../built.mjs';
 import { TransactionHistory } from './history.mjs';
 import { ledger, TransactionWorkload, table, transactionTimeoutMs } from './workload.mjs';
@@ -119,7 +121,7 @@ async function readCommitted(client, { topic, partitions }) {
   const read = async (/** @type {unknown} */ _, /** @type {number} */ partition) => {
     /** @type {[string, string | null][]} */
     const records = [];
-    for await (const { key, value } of client.read({ topic, partition, from: 'beginning' }))
+    for await (const { key, value } of lowLevel.read(client, { topic, partition, from: 'beginning' }))
       records.push([text(key) ?? '', text(value)]);
     return records;
   };

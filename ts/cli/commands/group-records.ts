@@ -8,6 +8,7 @@ import {
   type Resent,
   resendDeadLetters,
 } from '@millrace/client/internal/core/queue/dead-letters';
+import { fetch, read } from '@millrace/client/low-level';
 import { parseCount } from '@millrace/common/quantities';
 import { noRecordText, ownersIn } from '@millrace/protocol/admin/group-status';
 import { adminAt } from '../client/admin.js';
@@ -154,7 +155,7 @@ function parseLetter(text: string): { readonly partition: number; readonly offse
 async function namedLetters(client: Client, groupId: string, topic: string, places: readonly ReturnType<typeof parseLetter>[]) {
   const letters: DeadLetter[] = [];
   for (const { partition, offset } of places) {
-    const [record] = (await client.fetch({ topic, partition, offset, maxBytes: 1 })).records;
+    const [record] = (await fetch(client, { topic, partition, offset, maxBytes: 1 })).records;
     const letter = record?.offset === offset ? parseDeadLetter(record, groupId) : undefined;
     if (letter === undefined)
       throw new MillraceError(
@@ -171,7 +172,7 @@ async function* lettersFrom(client: Client, groupId: string, topic: string, from
   const ends = await client.admin.listOffsets(topic, 'end');
   for (const { error } of ends) if (error !== undefined) throw error;
   for (const { partition, offset: endOffset } of ends) {
-    for await (const record of client.read({ topic, partition, from, endOffset })) {
+    for await (const record of read(client, { topic, partition, from, endOffset })) {
       const letter = parseDeadLetter(record, groupId);
       if (letter !== undefined) yield letter;
     }

@@ -1,6 +1,7 @@
-import { nullLength, type RawBatch, type RecordScan, readHeaders } from '@millrace/client';
+import { nullLength, type RecordScan, readHeaders } from '@millrace/client';
 import type { Inspector } from '@millrace/client/internal/registry/inspector';
 import type { Decoded } from '@millrace/client/internal/registry/json-lines';
+import type { RawBatch } from '@millrace/client/low-level';
 import { decodeFrames, framesOf } from './decoding.js';
 import type { RecordFormat } from './formats.js';
 import type { Output } from './output.js';

@@ -12,6 +12,7 @@ import type {
   RecordFilter,
   StartPosition,
 } from '@millrace/client';
+import { rawBatches } from '@millrace/client/low-level';
 import type { Terminal } from '../command.js';
 import type { ConsumeTracker } from './consume-tracker.js';
 import type { Output } from './output.js';
@@ -119,7 +120,7 @@ export function plainSource(client: Client, { topics, ...options }: Reading, sel
     async printAll(printer, tracker, output) {
       const timer = ends && setInterval(checkEnds, endCheckIntervalMs, tracker);
       try {
-        for await (const batch of consumer.rawBatches()) {
+        for await (const batch of rawBatches(consumer)) {
           const { topic, partition } = batch;
           idleEnds.clear();
           tracker.addRecords(await printer.print(batch, tracker.remaining, ends?.of(topic, partition)));
@@ -157,7 +158,7 @@ export function groupSource(client: Client, options: Reading, group: string, fro
       return consumer.memberId !== undefined && (state === 'Stable' || lags.length > 0) && lags.every(({ lag }) => lag === 0);
     },
     async printAll(printer, tracker, output) {
-      for await (const batch of consumer.rawBatches()) {
+      for await (const batch of rawBatches(consumer)) {
         tracker.addRecords(await printer.print(batch, tracker.remaining));
         output.flush();
         const drained = output.backpressure();

@@ -94,7 +94,7 @@ export interface DecodedRecords {
 }
 
 /** The browser SDK, and the codecs that it loads from its own directory on first use. */
-export const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)(\.br|\.gz)?$/;
+export const sdkFiles = /^\/(sdk(-\w+)*\.js|zstd\.wasm)(\.br|\.gz)?$/;
 
 /** Static files shipped with the broker: the console with its assets, and the browser SDK. */
 export interface StaticFiles {

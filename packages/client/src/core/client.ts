@@ -30,10 +30,8 @@ import { Subscriptions } from './connection/subscriptions.js';
 import type { Dial } from './connection/transport.js';
 import type { ConsumerRecord } from './consumer/batch.js';
 import { Consumer } from './consumer/consumer.js';
-import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
 import { type HistoryOptions, type HistoryPage, readHistory } from './consumer/history.js';
 import type { ConsumerOptions } from './consumer/options.js';
-import { type RangeOptions, readPartition } from './consumer/range.js';
 import type { Context } from './context.js';
 import { resolveTopics, withDeserializers } from './declaration.js';
 import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, toMillraceError } from './errors.js';
@@ -239,6 +237,11 @@ export class Client {
   /** The name that ACLs know this client by, such as `User:alice`. Undefined while disconnected, and if security is off. */
   get principal(): string | undefined {
     return this.#context.connection.welcome?.identity?.principal;
+  }
+
+  /** @internal For the functions of `@millrace/client/low-level`. */
+  get context(): Context {
+    return this.#context;
   }
 
   /** @internal */
@@ -465,23 +468,6 @@ export class Client {
   ): Promise<HistoryPage<KeyOf<T, Key>, ValueOf<T, Value>>>;
   history(topic: Topic, options: HistoryOptions<unknown, unknown> = {}) {
     return readHistory(this.#context, withNames(topic), withDeserializers(options, [topic]));
-  }
-
-  /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
-  fetch<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
-    options: FetchOptions<Key, Value, T>,
-  ): Promise<FetchResult<KeyOf<T, Key>, ValueOf<T, Value>>> {
-    return fetchOnce(this.#context, resolveTopics(options));
-  }
-
-  /**
-   * Iterates over a range of one partition. The iteration ends at the given end position, or by default at the current end
-   * of the log.
-   */
-  read<Key = Uint8Array | null, Value = Uint8Array | null, T extends Topic = string>(
-    options: RangeOptions<Key, Value, T>,
-  ): AsyncIterableIterator<ConsumerRecord<KeyOf<T, Key>, ValueOf<T, Value>>> {
-    return readPartition(this.#context, resolveTopics(options));
   }
 
   /**

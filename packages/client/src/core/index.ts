@@ -33,16 +33,14 @@ export type { Admin } from '../admin/methods.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';
 export type { SslOptions } from './connection/ssl.js';
-export type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';
+export type { ConsumerBatch, ConsumerRecord, TopicPartition } from './consumer/batch.js';
 export type { Consumer } from './consumer/consumer.js';
 export type { ConsumerEvent, Skip } from './consumer/events.js';
-export type { FetchOptions, FetchResult } from './consumer/fetch.js';
 export type { KeyFilter, RecordFilter } from './consumer/filter.js';
 export type { HistoryOptions, HistoryPage } from './consumer/history.js';
 export type { ListedOffset } from './consumer/lookups.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
 export type { ConsumerStart, Position, Positions, StartPosition } from './consumer/positions.js';
-export type { RangeOptions } from './consumer/range.js';
 export { defineTopic, type TopicOptions } from './declaration.js';
 export type {
   ClusterDescription,

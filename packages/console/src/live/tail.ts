@@ -1,5 +1,6 @@
-import type { Client, Consumer, ConsumerEvent, RawBatch, Skip } from '@millrace/client';
+import type { Client, Consumer, ConsumerEvent, Skip } from '@millrace/client';
 import type { SearchGap, SearchPage } from '@millrace/client/admin';
+import { type RawBatch, rawBatches } from '@millrace/client/low-level';
 import { parseQuery } from '@millrace/protocol/record-query';
 import { batch, signal } from '@preact/signals';
 import { count } from '../format/numbers.js';
@@ -313,7 +314,7 @@ export class Tail {
   async #readAll(generation: number, consumer: Consumer): Promise<void> {
     for (let corruptCount = 0; ; corruptCount++) {
       try {
-        for await (const each of consumer.rawBatches()) {
+        for await (const each of rawBatches(consumer)) {
           await this.#processBatch(generation, each);
           if (generation !== this.#generation) return;
         }

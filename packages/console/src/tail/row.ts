@@ -1,5 +1,6 @@
-import { nullLength, type RawBatch, readHeaders } from '@millrace/client';
+import { nullLength, readHeaders } from '@millrace/client';
 import type { FoundRecord } from '@millrace/client/admin';
+import type { RawBatch } from '@millrace/client/low-level';
 import { bytesOfView } from '@millrace/protocol/admin/found-records';
 import { text } from '../format/bytes.js';
 

@@ -5,6 +5,7 @@ import {
   type Resent,
   resendDeadLetters,
 } from '@millrace/client/internal/core/queue/dead-letters';
+import { read } from '@millrace/client/low-level';
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { excerpt } from '../format/bytes.js';
@@ -46,7 +47,7 @@ async function newestLetters(client: Client, groupId: string, topic: string, kno
   for (const { partition, start, end } of ranges.slice(0, recordsMax)) {
     const offset = Math.max(start, end - share);
     olderCount -= end - offset;
-    for await (const record of client.read({ topic, partition, from: { offset }, endOffset: end }))
+    for await (const record of read(client, { topic, partition, from: { offset }, endOffset: end }))
       letters.push(...[parseDeadLetter(record, groupId) ?? []].flat());
   }
   return { version, letters: letters.reverse().sort((a, b) => b.record.timestamp - a.record.timestamp), olderCount };

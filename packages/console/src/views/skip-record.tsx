@@ -1,4 +1,5 @@
 import type { Client, GroupStatus } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { noRecordText, ownersIn } from '@millrace/protocol/admin/group-status';
 import { useSignal } from '@preact/signals';
 import { excerpt } from '../format/bytes.js';
@@ -36,7 +37,7 @@ export function SkipRecord({ client, status, target, onSkipped }: SkipProps) {
       const located = await quickAdmin().locateRecord({ topic, partition, from: committedOffset, isolation });
       if (located.offset === undefined) return { located, record: undefined };
       // A record that the console cannot decode may be the very one to skip.
-      const reading = client.fetch({ topic, partition, offset: located.offset, maxBytes: 1, isolation });
+      const reading = fetch(client, { topic, partition, offset: located.offset, maxBytes: 1, isolation });
       return { located, record: await reading.then(({ records: [first] }) => first).catch(() => undefined) };
     },
     [target, isolation],

@@ -1,4 +1,5 @@
 import type { Position, Prepare } from '@millrace/client';
+import { fetch } from '@millrace/client/low-level';
 import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
@@ -144,7 +145,7 @@ export class Restorer {
       const offset = checkpoint?.offset ?? 0;
       if (this.isComplete && offset === until && startedAtMs - (checkpoint?.currentAtMs ?? 0) < checkpointRenewalMs) return true;
       const from = checkpoint ? ({ topicId: checkpoint.topicId, offset, leaderEpoch: undefined } as Position) : 0;
-      const { records, next, event, replacedBelow } = await client.fetch({
+      const { records, next, event, replacedBelow } = await fetch(client, {
         topic,
         partition,
         offset: from,

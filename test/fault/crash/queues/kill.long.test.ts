@@ -7,6 +7,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Client, text } from '@millrace/client';
+import { read } from '@millrace/client/low-level';
 import { afterEach, expect, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { killAll, type RunningNode } from '../../../support/node-process.mjs';
@@ -89,7 +90,7 @@ class Load {
 async function readDeadLetters(client: Client, range: { readonly endOffset?: number } = {}) {
   const letters = [];
   for (const { partition } of (await client.admin.describeTopic('dlq.jobs')).partitions) {
-    const records = client.read({ topic: 'dlq.jobs', partition, valueDeserializer: text.deserialize, ...range });
+    const records = read(client, { topic: 'dlq.jobs', partition, valueDeserializer: text.deserialize, ...range });
     for await (const { value, headers } of records) {
       const header = (name: string) =>
         Buffer.from(headers.find((each) => each.name === `__dlq.errors.${name}`)?.value ?? []).toString();

@@ -3,6 +3,7 @@
 
 import { json, text } from '@millrace/client';
 import { rethrow } from '@millrace/client/internal/core/invalid-records';
+import { fetch } from '@millrace/client/low-level';
 import { mirrorIdPrefix, mirrorPositionsTopic } from '@millrace/protocol/admin/mirror';
 import type { ServiceContext } from '../../service.js';
 import { localOffset } from '../local-logs.js';
@@ -69,7 +70,7 @@ export class PositionLog {
 
   async #read(): Promise<void> {
     const options = { ...address, offset: this.#offset, minBytes: 1, maxWaitMs: 500, keyDeserializer: text.deserialize };
-    const { records, next } = await this.#ports.client.fetch({ ...options, onError: rethrow });
+    const { records, next } = await fetch(this.#ports.client, { ...options, onError: rethrow });
     for (const { key, value } of records)
       if (key?.startsWith(mirrorIdPrefix)) this.#positions.set(key, json.deserialize<StoredPosition | null>(value));
     this.#offset = next.offset;

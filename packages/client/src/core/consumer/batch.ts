@@ -44,7 +44,7 @@ export class RawBatch {
   readonly highWatermark: number;
   readonly #scan: () => RecordScan | undefined;
 
-  /** Internal. Use `Consumer.rawBatches`. */
+  /** Internal. Use `rawBatches`. */
   constructor({ topic, partition }: TopicPartition, records: StoredRecords, nextOffset: number, highWatermark: number) {
     this.topic = topic;
     this.partition = partition;

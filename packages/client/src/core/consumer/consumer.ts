@@ -14,7 +14,7 @@ import { closedError, invalidArgument } from '../errors.js';
 import { type OnInvalid, unlessInvalid } from '../invalid-records.js';
 import { deserializersOf } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
-import { type ConsumerBatch, type ConsumerRecord, deserializeRaw, RawBatch, rawRecord } from './batch.js';
+import { type ConsumerBatch, type ConsumerRecord, deserializeRaw, rawRecord } from './batch.js';
 import { BatchSource, type GroupHooks } from './batch-source.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import {
@@ -250,22 +250,12 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * are small.
    */
   batches(): AsyncIterableIterator<ConsumerBatch<Key, Value>> {
-    return this.#batchesAs(({ partition: { topic, partition }, end, highWatermark, records: stored }) => {
+    return this.batchesAs(({ partition: { topic, partition }, end, highWatermark, records: stored }) => {
       const { offset: nextOffset, leaderEpoch = -1 } = end;
       const records = stored.deserialized(this.#settings, this.#onError);
       const batch = { topic, partition, nextOffset, leaderEpoch, highWatermark, records };
       return batch as ConsumerBatch<Key, Value>;
     });
-  }
-
-  /**
-   * Iterates over batches whose records are read in place. Use it at very high record rates to avoid allocating an object
-   * per record.
-   */
-  rawBatches(): AsyncIterableIterator<RawBatch> {
-    return this.#batchesAs(
-      ({ partition, records, end, highWatermark }) => new RawBatch(partition, records, end.offset, highWatermark),
-    );
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
@@ -274,7 +264,8 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return this.#owner.group ? records : (this.#context.tracing?.receiving(records) ?? records);
   }
 
-  #batchesAs<T>(read: (current: DecodedBatch) => T): AsyncIterableIterator<T> {
+  /** @internal Iterates over what `read` makes of each batch. */
+  batchesAs<T>(read: (current: DecodedBatch) => T): AsyncIterableIterator<T> {
     return this.#iterator(async () => {
       let current = this.#takeRemainder();
       while (current === undefined || current.partition.generation !== current.generation) {

@@ -1,5 +1,4 @@
-import { unlessAborted } from '@millrace/common/async';
-import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
+import { topicIdOf } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { FetchResponse } from '@millrace/protocol/proto/generated/messages';
 import {
@@ -14,13 +13,14 @@ import {
   rule,
   type Shape,
 } from '../arguments.js';
-import { type Context, withRetries } from '../context.js';
-import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
+import type { Context } from '../context.js';
+import { invalidArgument, ProtocolError } from '../errors.js';
 import type { OnErrorOption } from '../invalid-records.js';
 import { type Deserializer, deserializersOf, prepareFor } from '../serde.js';
-import { type ConsumerRecord, checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';
+import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
-import { type IsolationOption, isolationShape, wireIsolation } from './isolation.js';
+import { type FetchedBatch, fetchBatches } from './fetch-batches.js';
+import { type IsolationOption, isolationShape } from './isolation.js';
 import { checkPosition, isPosition, type Position } from './positions.js';
 
 export interface FetchOptions<Key = Uint8Array | null, Value = Uint8Array | null, T = string>
@@ -94,84 +94,36 @@ export async function fetchOnce<Key, Value>(
   checkOptions('fetch', options, fetchShape);
   const { topic, partition, offset: at, signal } = options;
   if (typeof at === 'object') checkPosition('fetch', at);
-  const position: Partial<Position> & { readonly offset: number } = typeof at === 'number' ? { offset: at } : at;
+  const position = typeof at === 'number' ? { offset: at } : at;
   if (!isOffset(position.offset)) throw invalidArgument(`invalid offset: ${position.offset}`);
-  const waitMs = checkRange('maxWaitMs', options.maxWaitMs ?? 0, 0, waitMsMax);
-  const fetch = {
-    topic,
-    partition,
-    offset: position.offset,
+  const limits = {
+    maxWaitMs: checkRange('maxWaitMs', options.maxWaitMs ?? 0, 0, waitMsMax),
     maxBytes: checkRange('maxBytes', options.maxBytes ?? 1024 * 1024, 1, 2 ** 31),
     minBytes: checkRange('minBytes', options.minBytes ?? 0, 0, 2 ** 31),
-    maxWaitMs: waitMs,
-    leaderEpoch: position.leaderEpoch,
-    topicId: position.topicId === undefined ? new Uint8Array(0) : topicIdBytes(position.topicId),
-    isolation: wireIsolation(options),
   };
-  signal?.throwIfAborted();
-  const promise = withRetries(context, context.requestTimeoutMs + waitMs, (ms) => {
-    signal?.throwIfAborted();
-    return context.recentTopics.request(topic, () => context.connection.call({ fetch }, 'fetch', ms));
-  });
-  const reply = await unlessAborted(promise, signal);
-  return resultOf(context, options, position.offset, reply);
-}
-
-/** Converts a fetch response to the result returned to the application. */
-async function resultOf<Key, Value>(
-  context: Context,
-  options: FetchOptions<Key, Value>,
-  from: number,
-  reply: FetchResponse,
-): Promise<FetchResult<Key, Value>> {
+  const query = { topic, partition, ...limits, isolation: options.isolation };
+  const { reply, batches } = await fetchBatches(context, query, position, signal, (records) =>
+    prepareFor(records.raw(), deserializersOf(options), signal),
+  );
   const topicId = topicIdOf(reply.topicId);
   if (topicId === undefined) throw new ProtocolError('unexpected-reply', 'the fetch response has no topic id');
-  const { logStartOffset, highWatermark, lastStableOffset, replacedBelow, nextOffset: offset, leaderEpoch } = reply;
+  const { logStartOffset, highWatermark, lastStableOffset, replacedBelow, nextOffset: offset } = reply;
   const event = eventOf(reply, options, topicId);
   const status = { logStartOffset, highWatermark, lastStableOffset, replacedBelow, event };
-  if (event !== undefined || reply.batches.length === 0) {
+  const last = batches.at(-1);
+  if (last === undefined) {
     // A position's epoch comes from the last batch read. None was read here, so keep the previous epoch unless the log has
     // diverged.
     const epoch = event === undefined && typeof options.offset === 'object' ? options.offset.leaderEpoch : undefined;
     return { records: [], next: { topicId, offset, leaderEpoch: epoch }, ...status };
   }
-  const batches = await decodeBatches(context, options, from, reply.batches);
   const records = { [Symbol.iterator]: () => recordsIn(context, batches, options) };
-  return { records, next: { topicId, ...(batches.at(-1)?.end ?? { offset, leaderEpoch }) }, ...status };
-}
-
-interface DecodedBatch {
-  readonly end: { readonly offset: number; readonly leaderEpoch: number };
-  readonly records: StoredRecords | undefined;
+  return { records, next: { topicId, ...last.end }, ...status };
 }
 
 type AnyOptions = FetchOptions<unknown, unknown>;
 
-/** Decodes batches up to the first corrupt one. The corruption is thrown only if it is in the first batch. */
-async function decodeBatches(context: Context, options: AnyOptions, from: number, bytes: Uint8Array): Promise<DecodedBatch[]> {
-  const source = { topic: options.topic, partition: options.partition };
-  const batches: DecodedBatch[] = [];
-  // All batches stay in memory until they are read, so leave the rest to the next fetch once they reach the limit.
-  let size = 0;
-  try {
-    for (let rest = bytes; rest.length > 0 && size < context.codecs.decompressedSizeMax;) {
-      const header = parseBatchHeader(rest, source);
-      const batch = rest.subarray(0, header.size);
-      rest = rest.subarray(header.size);
-      checkCrc(batch, header, source, context);
-      const recordBytes = hasNoRecords(header) ? undefined : await decompressRecords(batch, header, source, context);
-      size += recordBytes?.length ?? 0;
-      const records = recordBytes && new StoredRecords(header, recordBytes, from, Number.POSITIVE_INFINITY, source);
-      if (records !== undefined) await prepareFor(records.raw(), deserializersOf(options), options.signal);
-      batches.push({ end: { offset: header.lastOffset + 1, leaderEpoch: header.leaderEpoch }, records });
-    }
-  } catch (error) {
-    if (batches.length === 0 || !(error instanceof CorruptDataError)) throw error;
-  }
-  return batches;
-}
-
-function* recordsIn<Key, Value>(context: Context, batches: readonly DecodedBatch[], options: FetchOptions<Key, Value>) {
+function* recordsIn<Key, Value>(context: Context, batches: readonly FetchedBatch[], options: FetchOptions<Key, Value>) {
   const { onError = context.errorLog.onInvalid } = options;
   for (const { records } of batches)
     if (records !== undefined)

@@ -13,7 +13,7 @@ import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
 import { checkOptions, checkPartition, checkRange } from '../arguments.js';
 import { invokeCallback, warn } from '../callbacks.js';
-import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
+import type { ConsumerBatch, ConsumerRecord, TopicPartition } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import { consumerSettings } from '../consumer/options.js';
 import type { PartitionReader } from '../consumer/partition-reader.js';
@@ -172,9 +172,9 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     return this.#iterator(this.#consumer.batches());
   }
 
-  /** Iterates over batches whose records are read in place. */
-  rawBatches(): AsyncIterableIterator<RawBatch> {
-    return this.#iterator(this.#consumer.rawBatches());
+  /** @internal Iterates over what `read` makes of each batch. */
+  batchesAs<T>(read: (current: DecodedBatch) => T): AsyncIterableIterator<T> {
+    return this.#iterator(this.#consumer.batchesAs(read));
   }
 
   /**

@@ -5,6 +5,7 @@ import type { GroupStatus } from '@millrace/protocol/admin/group-status';
 import type { Isolation } from '@millrace/protocol/offset';
 import type { Client } from '../client.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
+import { type FetchOptions, fetchOnce } from '../consumer/fetch.js';
 
 /** A record of a dead-letter topic, and the fields of its `__dlq.errors.` headers. */
 export interface DeadLetter {
@@ -100,7 +101,8 @@ async function contentOf(
     throw new Error(`the group does not read ${source.topic}-${source.partition}, or you may not describe that topic`);
   const hasCopy = copy.key !== null || copy.value !== null;
   const read = async (isolation: Isolation) => {
-    const [first] = (await client.fetch({ ...source, maxBytes: 1, isolation })).records;
+    const at: FetchOptions = { ...source, maxBytes: 1, isolation };
+    const [first] = (await fetchOnce(client.context, at)).records;
     return first?.offset === source.offset ? first : undefined;
   };
   const original = await read('read_committed');

@@ -13,6 +13,7 @@
 
 import type { GroupPartitionStatus, GroupStatus } from '@millrace/protocol/admin/group-status';
 import type { Client } from '../client.js';
+import { readPartition } from '../consumer/range.js';
 
 /** A field is undefined if a node did not respond, or if the caller may not read what it needs. */
 export interface JobCounts {
@@ -70,8 +71,8 @@ export async function countJobs(client: Client, { partitions, deadLetterTopic }:
 /** Reads the partition's first due job, which is at `dueOffset`, and returns its timestamp. */
 async function firstDueTimestamp(client: Client, { topic, partition, dueOffset = 0 }: GroupPartitionStatus) {
   const signal = AbortSignal.timeout(readTimeoutMs);
-  for await (const { timestamp } of client.read({ topic, partition, from: { offset: dueOffset }, maxBytes: 1, signal }))
-    return timestamp;
+  const range = { topic, partition, from: { offset: dueOffset }, maxBytes: 1, signal };
+  for await (const { timestamp } of readPartition(client.context, range)) return timestamp;
   return undefined;
 }
 

@@ -13,7 +13,7 @@
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
-import { fetchOnce } from '../consumer/fetch.js';
+import { fetchBatches } from '../consumer/fetch-batches.js';
 import type { StartPosition } from '../consumer/positions.js';
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import { type Context, withRetries } from '../context.js';
@@ -340,19 +340,18 @@ export class Dispatcher {
     for (const offset of progress.abandoned) {
       if (!isWanted(offset)) continue;
       try {
-        const at = { topic, partition, offset: owned.positionAt(offset), maxBytes: 64 << 10 };
-        const { records, next, event } = await fetchOnce<Uint8Array | null, Uint8Array | null>(
-          { ...this.#context, requestTimeoutMs: defaultTimeoutMs },
-          at,
-        );
+        const context = { ...this.#context, requestTimeoutMs: defaultTimeoutMs };
+        const query = { topic, partition, maxBytes: 64 << 10 };
+        const { reply, batches } = await fetchBatches(context, query, owned.positionAt(offset));
         let isFound = false;
-        for (const request of records) {
-          isFound ||= request.offset === offset;
-          if (!isWanted(request.offset)) continue;
-          for (let wait = this.#waitToRead(); wait !== undefined; wait = this.#waitToRead()) await wait;
-          if (isWanted(request.offset)) await this.#start(request, progress, progress.start(request.offset));
-        }
-        if (!isFound && (event !== undefined || next.offset > offset))
+        for (const { records } of batches)
+          for (const request of records?.raw() ?? []) {
+            isFound ||= request.offset === offset;
+            if (!isWanted(request.offset)) continue;
+            for (let wait = this.#waitToRead(); wait !== undefined; wait = this.#waitToRead()) await wait;
+            if (isWanted(request.offset)) await this.#start(request, progress, progress.start(request.offset));
+          }
+        if (!isFound && (reply.diverged || (batches.at(-1)?.end.offset ?? reply.nextOffset) > offset))
           skip(
             offset,
             errorForName('offset-out-of-range', `the unfinished request at offset ${offset} of ${topic}-${partition} is gone`),
