@@ -1,5 +1,6 @@
 import { expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
+import * as lowLevel from '../low-level/index.js';
 import { useKey, useStream, useTable } from '../react/index.js';
 import { serializeDeclared, withDeserializers } from './declaration.js';
 import { bytes, type Client, type ConsumerRecord, type Deserializer, defineTopic, json, type Table, text } from './index.js';
@@ -119,9 +120,9 @@ test('every call infers the types of a declaration', () => {
       [string | Uint8Array | null, Order | number]
     >();
     recordOf(client.queue({ group: 'g', topics: [notes] })).toEqualTypeOf<[string | null, { text: string }]>();
-    recordOf(client.read({ topic: orders, partition: 0 })).toEqualTypeOf<[string | null, Order]>();
+    recordOf(lowLevel.read(client, { topic: orders, partition: 0 })).toEqualTypeOf<[string | null, Order]>();
     expectTypeOf((await client.history(orders)).records).toEqualTypeOf<ConsumerRecord<string | null, Order>[]>();
-    const { records } = await client.fetch({ topic: orders, partition: 0, offset: 0 });
+    const { records } = await lowLevel.fetch(client, { topic: orders, partition: 0, offset: 0 });
     expectTypeOf(records).toEqualTypeOf<Iterable<ConsumerRecord<string | null, Order>>>();
 
     client.serve({ topic: quotes, group: 'g' }, ({ value }) => value.length);
@@ -130,6 +131,46 @@ test('every call infers the types of a declaration', () => {
     expectTypeOf((await client.request({ topic: quotes, value: 'lamp' })).value).toEqualTypeOf<string>();
     // @ts-expect-error
     await client.request({ topic: quotes, value: 1 });
+  };
+  expect(check).toBeDefined();
+});
+
+// The type checker runs this test.
+test('a record that would always be rejected is a type error', () => {
+  const check = async (client: Client, either: typeof stock | typeof notes) => {
+    const producer = client.producer();
+    const keyless = { topic: stock, value: { count: 1 } };
+    const keyed = { ...keyless, key: 'lamp' };
+    await client.send(keyed);
+    await client.schedule(keyed, { delayMs: 1 });
+    await client.send({ topic: either, value: null });
+    // @ts-expect-error A state record needs a key.
+    await client.send(keyless);
+    // @ts-expect-error
+    await client.send({ ...keyless, key: null });
+    // @ts-expect-error
+    await client.send({ ...keyless, ifOffset: 7 });
+    // @ts-expect-error
+    await producer.send(keyless);
+    // @ts-expect-error
+    await producer.write(keyless);
+    // @ts-expect-error
+    await client.schedule(keyless, { delayMs: 1 });
+    // @ts-expect-error
+    await client.request(keyless);
+    // @ts-expect-error Only `send` reports a conflict.
+    await producer.write({ ...keyed, ifOffset: 7 });
+    await client.producer({ transactionalId: 'id' }).transaction(async (tx) => {
+      await tx.send(keyed);
+      // @ts-expect-error
+      await tx.send(keyless);
+      // @ts-expect-error
+      await tx.write(keyless);
+      // @ts-expect-error A transaction has no conditional writes.
+      await tx.send({ ...keyed, ifOffset: 7 });
+      // @ts-expect-error
+      await tx.write({ ...keyed, ifOffset: 7 });
+    });
   };
   expect(check).toBeDefined();
 });

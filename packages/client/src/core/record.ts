@@ -6,7 +6,15 @@ import { invalidArgument } from './errors.js';
 import { type Bytes, defaultSerializer, encodeUtf8, type Serializer } from './serde.js';
 import { isDeclared, type Topic, type TypeOf, withNames } from './topic.js';
 
-export interface ProducerRecord<Key = Bytes, Value = Bytes, T = string> {
+export type ProducerRecord<Key = Bytes, Value = Bytes, T = string> = RecordFields<Key, Value, T> & KeyRequirement<T>;
+
+/** A record for `write` or for a transaction. Neither accepts `ifOffset`. */
+export type UnconditionalRecord<Key, Value, T> = Omit<RecordFields<Key, Value, T>, 'ifOffset'> & KeyRequirement<T>;
+
+/** A state topic rejects a record without a key. */
+export type KeyRequirement<T> = [T] extends [{ readonly kind: 'state' }] ? { readonly key: string | Uint8Array } : unknown;
+
+export interface RecordFields<Key, Value, T> {
   /** A declared topic does not use the producer's serializers. */
   readonly topic: T;
   readonly key?: (T extends string ? Key : Bytes) | null | undefined;

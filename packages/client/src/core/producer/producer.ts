@@ -32,6 +32,7 @@ import {
   serializeKey,
   serializeValue,
   timestampOf,
+  type UnconditionalRecord,
 } from '../record.js';
 import type { Bytes } from '../serde.js';
 import { sendIf } from '../state/write.js';
@@ -144,7 +145,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
    * Serialization errors are thrown synchronously. Later failures are reported to `onError` and by the next `flush`, so
    * the returned promise can safely be ignored.
    */
-  write<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<void> | undefined {
+  write<T extends Topic = string>(record: UnconditionalRecord<Key, Value, T>): Promise<void> | undefined {
     const waiting = this.#enqueue(record as AnyRecord, false);
     if (waiting !== undefined) return markHandled(waiting);
     return this.#isFull ? this.#waitForSpace() : undefined;

@@ -16,12 +16,22 @@ import { type Context, withRetries } from '../context.js';
 import { errorForName, invalidArgument, type MillraceError } from '../errors.js';
 import { randomId } from '../random-id.js';
 import { topicWaitMs } from '../recent-topics.js';
-import { checkRecord, headerPairs, headersOf, type ProducerRecord, serialize, serializeKey, serializeValue } from '../record.js';
+import {
+  checkRecord,
+  headerPairs,
+  headersOf,
+  type KeyRequirement,
+  type RecordFields,
+  serialize,
+  serializeKey,
+  serializeValue,
+} from '../record.js';
 import type { Bytes, Serializer } from '../serde.js';
 import type { Topic } from '../topic.js';
 import { findOrCreate } from '../topic-creation.js';
 
-export type ScheduledRecord<Value = Bytes, T = string> = Omit<ProducerRecord<Bytes, Value, T>, 'timestamp' | 'ifOffset'>;
+export type ScheduledRecord<Value = Bytes, T = string> = Omit<RecordFields<Bytes, Value, T>, 'timestamp' | 'ifOffset'> &
+  KeyRequirement<T>;
 
 export interface ScheduleOptions<Value = Bytes> {
   /**

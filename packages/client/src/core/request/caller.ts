@@ -14,14 +14,23 @@ import { repliesOf, withDeserializers } from '../declaration.js';
 import { closedError, LimitExceededError, RequestFailedError, TimeoutError, toMillraceError } from '../errors.js';
 import { Producer } from '../producer/producer.js';
 import { randomId } from '../random-id.js';
-import { checkRecord, headerPairs, type ProducerRecord, serialize, serializeKey, serializeValue } from '../record.js';
+import {
+  checkRecord,
+  headerPairs,
+  type KeyRequirement,
+  type ProducerRecord,
+  type RecordFields,
+  serialize,
+  serializeKey,
+  serializeValue,
+} from '../record.js';
 import { type Deserializer, deserializersOf, type Serializer } from '../serde.js';
 import { type Topic, withNames } from '../topic.js';
 import { decode, defaultReplyTopic, headerNames, headerText, sendWithRetries, withPermissionHint } from './protocol.js';
 import { defaultTimeoutMs } from './serve-options.js';
 import { ServerCheck } from './server-check.js';
 
-export type RequestRecord<Key, Value, T = string> = Omit<ProducerRecord<Key, Value, T>, 'timestamp'>;
+export type RequestRecord<Key, Value, T = string> = Omit<RecordFields<Key, Value, T>, 'timestamp'> & KeyRequirement<T>;
 
 /** The serializers apply to the request, and the deserializers to the reply. */
 export interface RequestOptions<Key, Value, ReplyKey, Reply> {

@@ -3,7 +3,7 @@ import { ClosedError, type MillraceError } from '../errors.js';
 import { GroupConsumer } from '../group/group-consumer.js';
 import { type ConsumedOffsets, type PendingOffsets, pendingOffsets } from '../group/offsets.js';
 import type { Producer } from '../producer/producer.js';
-import type { ProducerRecord, RecordMetadata } from '../record.js';
+import type { RecordMetadata, UnconditionalRecord } from '../record.js';
 import type { Bytes } from '../serde.js';
 import type { Topic } from '../topic.js';
 import { type CoordinatorSession, transactionAborted } from './coordinator-session.js';
@@ -24,9 +24,9 @@ export interface Transaction<Key = Bytes, Value = Bytes> {
    * Sends a record and resolves when it is stored, though not yet committed. It need not be awaited: the commit waits for all
    * records. If any fails, the transaction aborts, even if the error is caught.
    */
-  send<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<RecordMetadata>;
+  send<T extends Topic = string>(record: UnconditionalRecord<Key, Value, T>): Promise<RecordMetadata>;
   /** Like `Producer.write`: creates no promise per record, and returns one to await only if the buffer is full. */
-  write<T extends Topic = string>(record: ProducerRecord<Key, Value, T>): Promise<void> | undefined;
+  write<T extends Topic = string>(record: UnconditionalRecord<Key, Value, T>): Promise<void> | undefined;
   /**
    * Commits a consumer group's offsets with the transaction. A later call overrides the offsets of the same partitions.
    *
