@@ -24,7 +24,7 @@ test('the API reference lists every export of every entry point, with its doc co
     expect.arrayContaining(['@millrace/client', '@millrace/client/react', '@millrace/streams', '@millrace/connect/admin']),
   );
   for (const { specifier, source, isForBrowsers } of entries) {
-    const page = read(`modules/${specifier.replace(/\W/g, '_')}${isForBrowsers ? '_in_browsers' : ''}.html`);
+    const page = read(`modules/${specifier.replace(/[^\w-]/g, '_')}${isForBrowsers ? '_in_browsers' : ''}.html`);
     const names = Object.keys(await import(source));
     expect(names, specifier).not.toEqual([]);
     expect(

@@ -1,4 +1,5 @@
 import { MillraceError } from '@millrace/client';
+import * as lowLevel from '@millrace/client/low-level';
 import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
@@ -35,8 +36,9 @@ function faultyPartition(plan: Fault[]) {
       next: { offset: log.length },
     };
   };
+  vi.spyOn(lowLevel, 'fetch').mockImplementation((_, options) => fetch(options) as never);
   const ports = {
-    client: { fetch, admin: { importBatches, listOffsets: async () => [{ offset: log.length }] } },
+    client: { admin: { importBatches, listOffsets: async () => [{ offset: log.length }] } },
     cluster: { view: { topic: () => ({ topicId: 'id' }) }, onChange: () => undefined },
     clock: systemClock,
   } as unknown as StateTopicPorts;
@@ -60,7 +62,7 @@ function increment(state: StateTopic<number>): Promise<number> {
 }
 
 beforeEach(() => void vi.useFakeTimers());
-afterEach(() => void vi.useRealTimers());
+afterEach(() => void vi.useRealTimers().restoreAllMocks());
 
 test('every update of three rival writers applies exactly once, although requests and responses are lost or late', async () => {
   const property = fc.property(fc.array(fc.constantFrom(...faults), { minLength: 10, maxLength: 30 }), async (plan) => {
