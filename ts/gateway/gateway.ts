@@ -31,8 +31,8 @@ import type { Subscriptions } from './subscriptions/subscriptions.js';
 import type { Tables } from './tables/tables.js';
 
 /**
- * The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a queue worker's keep-alive every 850
- * ms.
+ * The time between *sweeps*, which close idle and stalled connections and update the metrics. After `min`, a sweep runs if the
+ * thread is awake anyway, for example for a client's heartbeat. Only at `max` is the thread woken for it.
  */
 const sweepMs = { min: 800, max: 1_080 };
 
@@ -94,7 +94,10 @@ export class Gateway {
     ports.cluster.onChange((changed) => this.#onViewChanged(changed));
   }
 
-  /** Ends what went to former leaders first, so that it continues on the new ones before anything newer starts. */
+  /**
+   * Called when the cluster's metadata has changed. Calls and watches that went to former leaders are ended first, so that they
+   * continue on the new ones before anything newer starts.
+   */
   #onViewChanged(changed: readonly Pick<TopicRoute, 'name' | 'topicId'>[]): void {
     if (this.#isClosed) return;
     this.#context.partitions.endStale(changed);

@@ -18,7 +18,7 @@ const detailsLengthMax = 8192;
 export function streamOf(event: AuditEvent): AuditStream {
   // Any writer of a topic may schedule thousands of jobs a second.
   if (event.type === 'change' && event.change.endsWith('-jobs')) return 'jobs';
-  // Every user may issue tokens, so those events need the limits of logins.
+  // Changes have no rate limit, because they need a permission. Every user may issue tokens, so those count as logins instead.
   if (event.type === 'change') return event.change === 'issue-token' ? 'logins' : 'changes';
   return event.type === 'login' && event.failure === undefined ? 'logins' : 'rejections';
 }

@@ -13,7 +13,7 @@ export function auditAppender(ports: Pick<Operations, 'routing' | 'commands' | '
   const topic = new InternalTopic(routing, auditTopic, () => commands.createAuditTopic());
   return async (partition, records) => {
     const missing = await new Promise<Failure | undefined>((resolve) => topic.prepare(resolve));
-    // Even too few nodes for the replication factor is a condition that passes.
+    // Every failure to create the topic is retried. Even having too few nodes for its replication factor can be temporary.
     if (missing !== undefined) return { ...missing, retry: 'later' };
     const timestamp = Math.floor(clock.wallMs());
     const batch = batchOf(records.map((value) => ({ timestamp, key: null, value })));

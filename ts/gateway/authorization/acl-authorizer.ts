@@ -52,7 +52,10 @@ export class AclAuthorizer implements Authorizer {
     security.onSuperUsersChange(() => this.#onChanged());
   }
 
-  /** Call it before anything else watches the cluster, so that no subscription gets to read a new state topic first. */
+  /**
+   * Keeps track of which topics are state topics, because a token may be allowed to read less of those. Call it before anything
+   * else watches the cluster. A subscription could otherwise read a topic that has become one before it is checked again.
+   */
   followTopics(cluster: ClusterWatch): void {
     const update = (topics: Iterable<{ readonly name: string }>) => {
       let hasNew = false;
@@ -128,7 +131,7 @@ export class AclAuthorizer implements Authorizer {
   }
 }
 
-/** No request needs a permission on a delegation token or a user. */
+/** The error for a denial on each type of resource. The last two only complete the table, because no request needs them. */
 const denialErrors: Readonly<Record<ResourceType, ErrorName>> = {
   topic: 'topic-authorization-failed',
   group: 'group-authorization-failed',

@@ -16,7 +16,10 @@
 // requires a login, so those rules would open the records of all users to anyone who can reach it. An ACL that denies still
 // covers them.
 //
-// An action with an alternative is allowed if either is. All functions here are pure.
+// A *scope* is the list of entries to which a token limits its holder. A *visitor* is the holder of such a token, typically a
+// web page. A *state topic* holds the current *row*, or record, of each key. A *service topic* holds the state of one of the
+// node's own services. The *gateway* is the WebSocket and HTTP port. An action with an alternative is allowed if either is. All
+// functions here are pure.
 
 import { mirrorIdPrefix, mirrorPositionsTopic } from '@millrace/protocol/admin/mirror';
 import { isServiceTopic } from '@millrace/protocol/internal-topics';

@@ -9,7 +9,7 @@
 //   bits 0..27    the low bits of an ordinary producer ID, which tell the owner's producers apart
 //
 // The owner is the token's subject, or else the token itself. After such a token is renewed, the SDK asks for a new ID. Java's
-// producer never does, so on the Kafka port the scope takes the token's place.
+// producer never does, so on the Kafka port the owner is the token's *scope*, its list of permissions, which a renewal keeps.
 //
 // A *visitor* is the holder of a limited token, typically a web page. The node does not trust its records. The *author* headers,
 // which the node adds to each record, say which visitor wrote it.
@@ -37,7 +37,10 @@ interface Ports {
   readonly produce: { readonly recordWork: RecordProcessor; readonly clock: SystemClock };
 }
 
-/** The voucher key signs producer IDs, because it is never replaced, so the IDs stay valid. */
+/**
+ * Producer IDs are signed with the cluster's secret for Kafka Connect (`voucherKey`). Unlike the key for tokens it is never
+ * replaced, so the IDs stay valid.
+ */
 const secretOf = ({ routing }: Ports) => routing.view.security.tables.secrets.get(secretNames.voucherKey);
 
 const secretIsMissing: Failure = {
@@ -49,7 +52,9 @@ const foreignProducer: Failure = {
   message: 'a visitor can use only the producer IDs that were allocated for its subject, or for its token if that has none',
 };
 
-/** A larger record would end every table and filtered subscription that selects it, including those of the backend. */
+/**
+ * Readers that filter records fail on a larger one. A visitor could otherwise end other clients' subscriptions by writing it.
+ */
 const { recordSizeMax } = filterLimits;
 const headersMax = 64;
 /**
@@ -87,7 +92,8 @@ export type VisitorCheck = (batch: Uint8Array, topic: TopicRoute, partition: num
 
 /**
  * Every path that `actions.produceKeys` has allowed must apply this to its batches. `undefined` unless the client is a visitor.
- * Once a batch has passed, the fast path checks the connection's later ones. With `'rest'`, the producer IDs are the node's own.
+ * Once a batch has passed, native code checks the connection's later ones by itself. With `'rest'`, the producer IDs are the
+ * node's own.
  */
 export function visitorCheckOf(ports: Ports, access: Access, source: ConnectionGrants | 'rest'): VisitorCheck | undefined {
   const { principal } = access.requester;
@@ -118,7 +124,10 @@ export function visitorCheckOf(ports: Ports, access: Access, source: ConnectionG
   };
 }
 
-/** A batch may leave the bucket in debt, so that smaller ones cannot keep it out. */
+/**
+ * A batch is accepted whenever the bucket is not overdrawn, even if it then is. If a large batch had to wait for enough tokens,
+ * a stream of small ones could keep it out forever.
+ */
 function chargeRecords(records: TokenBucket, count: number): Failure | undefined {
   const advice = 'or raise limits.producerRecordRate in its token or rule set';
   if (count > records.capacity)
@@ -177,8 +186,8 @@ function failureOf(
 }
 
 /**
- * The coordinator verifies that a transactional batch has the producer ID of the request's transactional ID, if that fits a
- * number.
+ * Checks that the batch's producer ID belongs to this visitor. A transactional batch is exempt, because its coordinator
+ * verifies the ID. That does not happen for an ID above 2^53 - 1, so such a batch is checked here too.
  */
 function checkProducer(ports: Ports, { requester }: Access, header: BatchHeader): Failure | undefined {
   if (!header.hasProducer || (header.isTransactional && header.producerId <= Number.MAX_SAFE_INTEGER)) return undefined;

@@ -1,8 +1,8 @@
-// Checks the Host and Origin headers of HTTP and WebSocket requests, to block two browser-based attacks. A page on another
-// site can make a visitor's browser call this address, in which case Origin names that site. An attacker can also point
-// their own host name at this node after the page has loaded (DNS rebinding), in which case Host carries that name. So Host
-// must be one of this node's names, and Origin, if present, must match Host, be explicitly allowed, or be the console
-// of another node of the cluster.
+// Checks the Host and Origin headers of HTTP and WebSocket requests, to block two browser-based attacks. A page on another site
+// can make a person's browser call this address, in which case Origin names that site. An attacker can also point their own
+// host name at this node after the page has loaded (DNS rebinding), in which case Host carries that name. So Host must be one
+// of this node's names, and Origin, if present, must match Host, be explicitly allowed, or be that of the *console*, the
+// built-in web UI, on another node of the cluster.
 
 import { isWildcard } from '@millrace/common/quantities';
 import type { ConsoleAddress } from '@millrace/protocol/admin/generated/api';
@@ -54,7 +54,7 @@ function isSameConsole(one: string, other: string): boolean {
   return canonical(one) === canonical(other);
 }
 
-/** The most nodes that a console may move to. Each adds to a response header, whose size proxies limit. */
+/** The most other nodes that an open console may fail over to. Each is named in a response header, whose size proxies limit. */
 const fallbacksMax = 8;
 
 /**

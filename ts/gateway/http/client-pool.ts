@@ -97,8 +97,8 @@ export class ClientPool {
   }
 
   /**
-   * Chooses the client to evict: the oldest one from the address range (`siteOf`) that holds the most. The newer half is spared,
-   * so that a user's burst has time to be identified.
+   * Chooses the client to evict: the oldest one from the address range (`siteOf`) that holds the most. The newer half is
+   * spared. A user's connections also start as untrusted, and many that open at once need time to prove who they are.
    */
   #victim(): Holder | undefined {
     const { entries, sizes, size: total } = this.#untrusted;

@@ -1,7 +1,9 @@
-// Lets a Connect worker act for its callers, without holding their credentials or reading the ACLs:
+// Lets a Kafka Connect worker act for its *callers*, the people and tools that manage its connectors, without holding their
+// credentials or reading the ACLs:
 //
-// 1. A record does not say who wrote it. The CLI and the console therefore get a *ticket* for each request that they write to the
-//    control topic. A ticket names its principal, is valid only for that request, and cannot be used to log in.
+// 1. A record does not say who wrote it. The CLI and the console therefore get a *ticket* for each request that they write to
+// the control topic, from which the workers read their requests. A ticket names its principal, is valid only for that request,
+// and cannot be used to log in.
 // 2. The worker exchanges a ticket, or the Authorization header of a REST request, for a *voucher*: a signed proof of the caller.
 // 3. With the voucher, the worker asks what that principal may do at present, and reports changes to the audit log.
 //

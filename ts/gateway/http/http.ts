@@ -106,7 +106,10 @@ export class HttpHandler {
     return this.#withHeaders(request, isPreflight ? preflight : await this.#route(request));
   }
 
-  /** Returns the response for a client that is not identified. `serve` checks again, because a body can take long to arrive. */
+  /**
+   * Checks a request's credentials while its body is still arriving. Returns the error response if they are wrong or the node
+   * cannot serve it, and otherwise `undefined`. `serve` checks again, because a body can take long to arrive.
+   */
   async screen(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined> {
     const outage = this.#outageFor(head);
     const caller = outage === undefined ? await this.#identify(head) : failed(outage);
@@ -121,8 +124,9 @@ export class HttpHandler {
   }
 
   /**
-   * Why the node does not serve this request at present. Its status stays available, under the last users and ACLs that it knows.
-   * The exception is a node that lacks its cluster's security and is about to exit.
+   * Why the node does not serve this request at present. Status routes and public ones are served even then, under the last
+   * users and ACLs that the node knows. The exception is a node that was started without security in a secured cluster. It is
+   * about to exit, and would serve them to anyone.
    */
   #outageFor({ transport }: Pick<HttpRequest, 'transport'>, route?: Route): Failure | undefined {
     const { node, authorizer, routing } = this.#ports.operations;
@@ -221,7 +225,7 @@ export class HttpHandler {
   }
 }
 
-/** The most that a visitor is charged for decoding one response. */
+/** The most time that decoding one response counts against the quota of a *visitor*, the holder of a limited token. */
 const decodeMsMax = 25;
 
 const preflight: HttpResponse = {

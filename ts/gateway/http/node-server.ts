@@ -49,7 +49,10 @@ export class NodeHttpServer implements HttpServer {
     this.#readRelayHeaders(clients);
   }
 
-  /** Takes the relay's header off each connection before node:http starts to parse it. */
+  /**
+   * The relay starts each connection with a header of its own, which identifies the real client. This takes it off before
+   * node:http starts to parse.
+   */
   #readRelayHeaders(clients: RelayedClients): void {
     const httpListeners = this.#server.listeners('connection');
     this.#server.removeAllListeners('connection').on('connection', (socket) => {

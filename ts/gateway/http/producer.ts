@@ -31,7 +31,8 @@ const isInDoubt = (result: ProduceResult) =>
   !result.ok && (result.error.error === 'leader-changed' || result.error.error === 'not-enough-replicas-after-append');
 
 /**
- * Whether a failover may have kept the batch out. The in-sync replicas are then too few until a stalled follower has rejoined.
+ * Whether the batch was not stored, for a reason that a failover can cause. That includes too few in-sync replicas, which lasts
+ * until a stalled follower has rejoined.
  */
 const isHeldUp = (result: ProduceResult) => mustWait(result) || (!result.ok && result.error.error === 'not-enough-replicas');
 
@@ -82,8 +83,8 @@ export class RestProducer {
   }
 
   /**
-   * Sends the batch again while a failover is in the way. A batch that is not stored gets `leaderWaitMs`. One in doubt gets the
-   * whole timeout, because a retry by the client could store it twice.
+   * Sends the batch again while a failover is in the way. A batch that is known not to be stored is retried for `leaderWaitMs`.
+   * One that may have been stored is retried for the whole timeout, because a retry by the client could store it twice.
    */
   async #settle(
     entry: ProduceEntry,

@@ -146,6 +146,7 @@ class Page {
     const { countMax, sizeMax } = this.#limits;
     const freeSize = this.isEmpty ? recordSizeMax : sizeMax - this.#size;
     const whole = measured(scan, Math.min(freeSize, this.budgetSize));
+    // The record may fit the page, but not the work that is left. Overspending makes `decodeIfSmall` give up.
     if (whole === undefined && this.budgetSize < freeSize) {
       this.spend(freeSize);
       return;

@@ -172,7 +172,7 @@ const withEtag = (response: HttpResponse, offset: number) => ({
 async function storeIf(context: RouteContext, request: HttpRequest, name: string, records: readonly ParsedRecord[]) {
   const { operations, tables, access, requests } = context;
   const [match, noneMatch] = [request.header('if-match').trim(), request.header('if-none-match').trim()];
-  // A proxy that compresses a response makes its ETag weak.
+  // `W/` is accepted, because a proxy that compresses a response marks its ETag as weak.
   const offset = /^(?:W\/)?"?(\d{1,15})"?$/.exec(match)?.[1];
   if (noneMatch === '' ? offset === undefined : noneMatch !== '*' || match !== '')
     return badRequest('give either If-Match with one ETag, as in "7", or If-None-Match: *');
@@ -306,8 +306,8 @@ function startParameter({ query }: HttpRequest): Start | undefined {
 }
 
 /**
- * Resolves `start` to an offset. Reading below the log start is an error over REST, because there is no subscription to
- * notify of lost history.
+ * Resolves `start` to an offset. An offset below the log start is returned as it is, and reading there fails. A WebSocket
+ * subscriber is moved on and told of the lost records, but REST has no such event.
  */
 async function firstOffset(
   { operations }: RouteContext,

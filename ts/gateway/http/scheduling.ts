@@ -1,9 +1,9 @@
 // Limits what one HTTP request may cost. http.ts wraps every route's handler in two functions:
 //
 // - `withinQuotas` applies the client's byte and time quotas, and responds with 429 while the client is over one.
-// - `serveInTurn` runs the handler through the thread's `RequestScheduler`, which shares the thread fairly among clients. The
-//   scheduler limits a request's size in *elements*: the items of its JSON, plus one for every 256 bytes unless it carries
-//   records. They are counted before the body is parsed, because parsing cannot be interrupted.
+// - `serveWhenScheduled` runs the handler through the thread's `RequestScheduler`, which shares the thread fairly among
+//   clients. The scheduler limits a request's size in *elements*: the items of its JSON, plus one for every 256 bytes unless it
+//   carries records. They are counted before the body is parsed, because parsing cannot be interrupted.
 //
 // A *visitor* is the holder of a limited token, typically a web page.
 
@@ -68,6 +68,8 @@ export function serveWhenScheduled(
       const start = async () => {
         const response =
           problem === undefined ? await serve(requests) : failureAt(path, { error: 'invalid-request', message: problem });
+        // Records are exempt from the quota on elements. Rejected ones are charged after all, so that they cannot be sent for
+        // free.
         if (hasRecords && response.status >= 400 && response.status < 500)
           requests.chargeElements(elementsCount - smallElementsMax);
         resolve(response);

@@ -40,7 +40,10 @@ export interface HttpServerPorts {
   readonly bodySizeMax: number;
   /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
   readonly bodiesSizeMax: number;
-  /** If set, clients are untrusted clients until they are identified. Untrusted clients have a second pair of budgets. */
+  /**
+   * If set, a client counts as *untrusted* until its credentials show a user. Untrusted clients have their own two budgets, and
+   * are evicted to make room for each other. Anonymous clients and *visitors*, the holders of limited tokens, stay untrusted.
+   */
   readonly isSecured?: boolean;
   admit(host: string, origin: string, listener: ListenerKind): AdmissionResult;
   readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
@@ -79,11 +82,17 @@ const smallSize = 128 * 1024;
 /** Beyond this size, a client must have valid credentials to keep its share of the memory for bodies. */
 const unscreenedSizeMax = 32 * 1024;
 
-/** Chunks are received without waiting for a turn, so a body may have only this many, plus one for every `chunkSizeMin` bytes. */
+/**
+ * Chunks bypass the scheduler that shares the thread among clients, and each costs a callback. So a body may have only this
+ * many, plus one for every `chunkSizeMin` bytes.
+ */
 const smallChunksMax = 1024;
 const chunkSizeMin = 256;
 
-/** A rejected body counts as one element for each chunk, and one for every this many bytes that it has announced. */
+/**
+ * Against `quota.request.element.rate`, a rejected body counts as one element for each chunk, and one for every this many bytes
+ * that it has announced.
+ */
 const rejectedSizePerElement = 16 * 1024;
 
 interface InFlightRequest extends Holder {

@@ -23,7 +23,10 @@ const encodings = [
 
 type Fallbacks = readonly Pick<ConsoleAddress, 'origin'>[];
 
-/** The console loads resources from its own origin only. It also connects to the nodes that it may move to. */
+/**
+ * The console, the built-in web UI, loads resources from its own origin only. It may also connect to `fallbacks`, the other
+ * nodes that it can fail over to.
+ */
 const contentSecurityPolicy = (fallbacks: Fallbacks) =>
   [
     "default-src 'self'",

@@ -8,7 +8,10 @@ import { type EncodedResponse, type HttpDispatcher, type HttpExchange, socketErr
 /** The loaded library. It is injected because it does not load on every system. */
 export type HttpLibrary = typeof uws;
 
-/** The HTTP server on uWebSockets.js. Like the one in node-server.ts, it listens on the relay's Unix socket. */
+/**
+ * The HTTP server on uWebSockets.js. Like the one in node-server.ts, it listens on a Unix socket, to which the native listener
+ * relays HTTP connections (../websocket/native/relay.ts).
+ */
 export class UwsHttpServer implements HttpServer {
   readonly #socketPath: string;
   readonly #library: HttpLibrary;
@@ -24,6 +27,7 @@ export class UwsHttpServer implements HttpServer {
     this.#app = library.App();
     this.#app.any('/*', (response, request) => {
       try {
+        // The relay's PROXY protocol header has a token in place of the address, which identifies the real client.
         const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
         if (client === undefined) response.close();
         else dispatcher.dispatch(new UwsExchange(response, request, client));

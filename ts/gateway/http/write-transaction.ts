@@ -104,7 +104,7 @@ async function transact(context: RouteContext, { transactionalId, topics }: Writ
   return failed({ error: 'timed-out', retry: 'never', message: 'the transaction may or may not have been committed' });
 }
 
-/** Before the commit, a timeout leaves no doubt about the outcome. */
+/** `timed-out` would tell the client that the outcome is unknown. Before the commit it is known, so the error is replaced. */
 function notCommitted(cause: Failure): Failure {
   if (cause.error !== 'timed-out') return cause;
   return { error: 'overloaded', message: 'the cluster did not respond in time; nothing was committed' };

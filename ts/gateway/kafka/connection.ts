@@ -15,7 +15,7 @@ export interface ConnectionPorts {
   readonly handlers: ReadonlyMap<number, ApiHandler>;
   readonly scheduler: RequestScheduler;
   readonly requestMemory: RequestMemoryLimiter;
-  /** Called when the next request must wait for request memory. */
+  /** Called when the next request must wait, because requests in progress and unsent responses hold too much memory. */
   onPostponed(connection: KafkaConnection): void;
   /** Called for a request that gets no response, because the connection is closing. */
   onSkipped(connection: KafkaConnection): void;

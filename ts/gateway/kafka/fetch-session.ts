@@ -27,8 +27,9 @@ interface FetchContext {
 }
 
 /**
- * The slow path's access to a connection's fetch session. Native code keeps the session and its rules
- * (native/src/fast_path/fetch_sessions.rs), so consecutive requests may take different paths.
+ * TypeScript's access to a connection's fetch session (KIP-227). Native code serves most fetches by itself, and keeps the
+ * session and its rules (native/src/fast_path/fetch_sessions.rs). Each request of a session may therefore be served by either
+ * side.
  */
 export class FetchSession {
   readonly #fastPath: FastPath;

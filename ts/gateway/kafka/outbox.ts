@@ -67,7 +67,10 @@ function both(first: (() => void) | undefined, second: () => void): () => void {
   };
 }
 
-/** Splits a response at its gaps, which the Fetch handler fills with held batches. */
+/**
+ * The encoder does not copy fetched batches, but leaves *gaps* for them. This returns the encoded bytes and those batches in
+ * the order in which they are sent.
+ */
 function partsOf({ bytes, gaps }: Encoded): Part[] {
   const parts: Uint8Array[] = [];
   let at = 0;

@@ -7,10 +7,10 @@ import { addToCount } from '@millrace/common/collections';
  * A request may start while its connection is under its limit, even if it then goes over. Later requests wait in their
  * receive buffers (durability.md rule 19).
  *
- * Below 50% total usage, a connection may start requests while it holds less than 1/8 of `sizeMax`. Above that, only connections
- * holding less than 1/256 may, so heavy clients cannot starve light ones. At 100%, that limit applies to all connections of a
- * sender (see `senderOf`) together. Other senders can then continue, which matters because a single response can exceed the whole
- * budget. No request starts once usage reaches `sizeMax` plus `overdraftSize`.
+ * Below 50% total usage, a connection may start requests while it holds less than 1/8 of `sizeMax`. Above that, only
+ * connections holding less than 1/256 may, so heavy clients cannot starve light ones. At 100%, that limit applies to all
+ * connections of a *sender*, usually one user, together. Other senders can then continue, which matters because a single
+ * response can exceed the whole budget. No request starts once usage reaches `sizeMax` plus `overdraftSize`.
  */
 export class RequestMemoryLimiter {
   readonly #sizeMax: number;

@@ -94,7 +94,9 @@ interface PartialWrite {
  * `receive`, which dispatches the incoming frames, and ends with `send`, which writes all ready responses in one native
  * call.
  *
- * Runs on a gateway thread and is owned by its `Gateway`. `close` stops it.
+ * Native code serves most Produce and Fetch requests by itself, on the *fast path*. The requests that reach this class are on
+ * the *slow path*. *Request memory* is what requests in progress and their encoded responses hold, and *fetch memory* is what
+ * fetched batches hold until they are sent. Runs on a gateway thread and is owned by its `Gateway`. `close` stops it.
  */
 export class KafkaServer implements NetEvents, TrafficSource {
   readonly #ports: KafkaServerPorts;
@@ -140,7 +142,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       for (const { context } of this.#connections.values()) context.throttle?.onQuotasChanged();
     });
     for (const [listener, { protocol }] of ports.listeners.entries()) {
-      // Its connections then use the fast path only after `admit`.
+      // A connection to a secured listener may use the fast path only after its login, when `#identityOf` calls `admit`.
       if (protocol !== 'PLAINTEXT') ports.fastPath.native.binding.requireAuthentication(listener);
       if (usesSasl(protocol)) ports.net.requireLogin(listener, ports.login.requestSizeMax);
     }
@@ -256,7 +258,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const index = this.#ports.listeners.slice(0, listener).filter((earlier) => earlier.protocol === protocol).length;
     const transport = transportOf(net, number, usesTls(protocol));
     count.opened();
-    // Clients retry after a closed connection, but treat a failed login or a denial as final.
+    // A node that cannot serve clients at present closes the connection. Clients retry after that, whereas they would treat a
+    // failed login or a denial as final.
     if (transport === undefined || operations.node.clientRejection() !== undefined) {
       net.abort(number);
       return;
@@ -268,11 +271,13 @@ export class KafkaServer implements NetEvents, TrafficSource {
     }
     const identity = this.#identityOf(number, protocol, transport);
     const { native } = this.fastPath;
-    // While a producer has a gap, the connection's produce requests take the slow path.
+    // After an idempotent producer's batch is rejected, its later ones must be rejected too until that batch is sent again.
+    // This guard does that, so meanwhile the connection's produce requests take the slow path.
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? native.binding.forceSlowPath(number) : native.binding.admit(number),
     );
-    // A request may continue after its connection has closed. A grant that it made then would never be removed.
+    // A request may continue after its connection has closed. It must not give the connection a *grant* then, the permission to
+    // use a topic on the fast path, because that would never be removed.
     const principalOf = () => (this.#connections.has(number) ? identity.principal : undefined);
     const context = {
       operations,
@@ -345,7 +350,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const { net, count } = this.#ports;
     const connection = this.#connections.get(number);
     count.request();
-    // A handler copies whatever it needs from the frame. Batches are copied into their ring.
+    // A handler copies whatever it needs from the frame. That includes its batches, which are copied to the thread that stores
+    // them.
     const release = () => {
       if (this.#isClosed) return;
       net.release(bufferId);

@@ -34,7 +34,9 @@ export class ShareSession {
     this.#shares = shares;
   }
 
-  /** The session may have ended during the fetch. */
+  /**
+   * Notes the partitions that have delivered records. If the session has ended during the fetch, those records are released.
+   */
   onFetched(fetched: readonly FetchedShare[]): void {
     for (const { topicId, partition, result } of fetched) {
       const key = { topicId, partition };

@@ -38,7 +38,10 @@ export class KafkaThrottle {
     return bucket.debtMs > 0 ? 0 : bucket.capacity;
   }
 
-  /** A produce is charged on arrival, because more would be read while it waits for replicas, and acks=0 has no response. */
+  /**
+   * A produce is charged on arrival, and not with its response. Further requests would otherwise be read while it waits for
+   * replicas, and with acks=0 there is no response.
+   */
   onRequest(key: number, size: number): void {
     if (key !== produce.key || this.quota.meter === undefined) return;
     this.quota.charge('producer_byte_rate', size);
@@ -53,7 +56,8 @@ export class KafkaThrottle {
     const { quota, delayMs } = throttle;
     const nowMs = clock.monotonicMs();
     const addedMs = nowMs + delayMs - (this.#mute?.untilMs ?? nowMs);
-    // Delays are rounded to milliseconds, so less than one more is the same debt again.
+    // Delays are rounded to milliseconds. If this one ends less than 1 ms after the current mute, it is for the same excess,
+    // and is not counted again.
     if (this.#mute !== undefined && addedMs < 1) return delayMs;
     count.throttled(quota, addedMs);
     if (this.#mute === undefined) setMuted(true);

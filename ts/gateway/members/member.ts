@@ -1,4 +1,5 @@
 // One member of a consumer group whose client is connected over WebSocket. The coordinator sees an ordinary KIP-848 member.
+// Each heartbeat that it confirms gives the client a *lease*: a time for which the client may go on processing its partitions.
 //
 //                              the client leaves or closes its connection
 //                          ┌───────────────────────────────────────────────┐
@@ -68,7 +69,8 @@ const pollMs = 45_000;
 const leaseFraction = 0.9;
 /**
  * The coordinator would hand over a slow member's partitions even if the client never received the revocation and still had a
- * lease. So it is given no deadline, and this class enforces the client's.
+ * lease. So the coordinator is given the largest possible rebalance timeout, and this class enforces the one that the client
+ * asked for.
  */
 const coordinatorRebalanceTimeoutMs = 2 ** 31 - 1;
 
@@ -236,7 +238,7 @@ export class Member {
     if (response.ok) {
       this.#phase = 'active';
       this.#heartbeatDueAtMs = this.#lastHeartbeatMs + timingOf(response.value, this.#join).heartbeatIntervalMs;
-      // The first join may have waited for the offsets topic to be created.
+      // The session timeout counts from now, because the first join may have waited for the offsets topic to be created.
       this.#lastHeartbeatMs = this.#ports.clock.monotonicMs();
       this.#onConfirmed(response.value, 1, false);
     } else {

@@ -48,7 +48,7 @@ export class Acls {
     const admitted = this.#admit(access, actions.alterCluster);
     if (!admitted.ok) return admitted;
     const problems = acls.map(aclProblem);
-    // The round trip drops any other fields.
+    // Converting each ACL to its key and back drops any unknown fields that the client has sent.
     const valid = acls.filter((_, index) => problems[index] === undefined).map((acl) => aclOfKey(aclKey(acl)));
     const tooLarge = changeSizeProblem(valid);
     if (tooLarge !== undefined) return failed(invalid(tooLarge));
@@ -143,7 +143,10 @@ export async function deleteAcls(acls: Acls, access: Access, filter: AclFilter):
   return deleted.ok ? ok(deleted.value.flat()) : deleted;
 }
 
-/** `User:ANONYMOUS` is judged as a Kafka client, which has more permissions, if some listener of `nodes` lets one in. */
+/**
+ * An anonymous Kafka client has more permissions than an anonymous WebSocket or REST client. A question about `User:ANONYMOUS`
+ * is answered for the Kafka client if some listener of `nodes` accepts those without a login.
+ */
 export function explainAccess(
   acls: Acls,
   access: Access,
@@ -158,7 +161,10 @@ export function explainAccess(
   return acls.explain(access, { name: principal, host, isKafkaAnonymous }, actionOf(question));
 }
 
-/** Where every request that needs a permission accepts another one instead, so does the explanation. */
+/**
+ * Returns the action that real requests check. Creating a topic and idempotent writes are each allowed by more than one
+ * permission, so the explanation must consider those too.
+ */
 function actionOf({ operation, resourceType, resourceName }: AccessQuestion): Action {
   if (resourceType === 'topic' && operation === 'create' && resourceName !== undefined) return actions.createTopic(resourceName);
   if (resourceType !== 'cluster') return { operation, resourceType, resourceName };

@@ -8,7 +8,8 @@
 // If a pass finds less than `sizeMin`, it releases its batches and the fetch waits. A *tail* is a shard's notification that a
 // partition has new committed batches. The fetch adds up their sizes, and starts another pass once there is enough.
 //
-// A *borrowed* fetch has one entry, and a caller that copies the batches at once. It needs no fetch memory.
+// A *borrowed* fetch has one entry, and a caller that copies the batches at once. Any other fetch holds its batches until the
+// response is sent, and reserves their size in *fetch memory*, a budget that all fetches of this thread share.
 
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -34,8 +35,8 @@ const freeFractionMin = 1 / 16;
  * One fetch in progress. It makes passes over all entries, each pass starting from scratch, until one
  * yields enough bytes or the wait time is over.
  *
- * An entry is skipped if it is known to have nothing to read at its fetch offset. For watched partitions that is known from
- * `Tails`, and for others from an earlier read or describe call.
+ * An entry is skipped if it is known to have nothing to read at its fetch offset. For *watched* partitions, those whose tails
+ * this thread already receives, that is known from `Tails`, and for others from an earlier read or describe call.
  */
 export class DelayedFetch implements Deadline {
   readonly #ports: FetchPorts;
@@ -131,6 +132,7 @@ export class DelayedFetch implements Deadline {
   #startRound(): void {
     const { entries, sizeMax } = this.#request;
     this.#inFlight = 1;
+    // The round itself counts as one call until `#onCallDone` below, so that reads which complete at once cannot end it early.
     let left = this.#hasSpace() ? sizeMax - this.#foundSize : 0;
     for (; this.#next < this.#unread.length && left > sizeMax * freeFractionMin; this.#next++) {
       if (this.#inFlight > concurrentReadsMax) break;
@@ -221,8 +223,8 @@ export class DelayedFetch implements Deadline {
     this.#onCallDone();
   }
 
-  // For a followed partition, this may overwrite newer offsets from a tail. That is harmless: the partition was read because
-  // it has data, so it still counts as non-empty.
+  // While the fetch waits for tails, this may overwrite newer offsets from a tail. That is harmless: the partition was read
+  // because it has data, so it still counts as non-empty.
   #updateOffsets(index: number, ends: PartitionOffsets): void {
     this.#ends[index] = offsetsOf(ends);
   }
@@ -317,7 +319,10 @@ export class DelayedFetch implements Deadline {
     if (this.#arrivedSize > 0) this.#retryIfEnoughData();
   }
 
-  /** A Kafka client fetches again without a pause, so it learns of a failing bucket only when the wait is over. */
+  /**
+   * A Kafka client fetches again without a pause, so it is told that tiered storage has failed only when the wait is over. Any
+   * other failure ends the wait at once.
+   */
   #endsWait({ error }: Failure): boolean {
     return error !== 'remote-storage-failed' || this.#request.isBorrowed === true;
   }
@@ -495,7 +500,10 @@ class EntryFollower implements TailFollower {
     this.#onArrived(this.index, size ?? Number.POSITIVE_INFINITY, offsetsOf(tail), size === undefined ? undefined : tail.batches);
   }
 
-  /** The size of what became readable, if that is exactly the tail's batches. A marker also reveals earlier batches. */
+  /**
+   * The size of what became readable, if that is exactly the tail's batches. For a committed reader it may not be, because a
+   * transaction marker also makes earlier batches readable.
+   */
   #sizeOf({ batches, isCommitted }: Tail): number | undefined {
     if (batches === undefined || this.#isolation !== 'read_committed') return batches?.size;
     return isCommitted === true && batches.base <= this.#seen ? batches.size : undefined;

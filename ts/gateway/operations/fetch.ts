@@ -71,7 +71,10 @@ export class Fetch {
     return (options) => cancel(options);
   }
 
-  /** Responses shrink as the fetch memory fills, so that a few slow consumers cannot hold all of it. */
+  /**
+   * The batches of all unsent responses share one memory budget. A response may take half of what is free, so that a few slow
+   * consumers cannot hold all of it.
+   */
   get #heldSizeMax(): number {
     return Math.min(this.ports.sizeMax, Math.max(shrunkSizeMin, Math.floor(this.ports.memory.freeSize / 2)));
   }

@@ -101,7 +101,10 @@ export function mergeSelections(topics: readonly PartitionSelection[]): Readonly
   return merged;
 }
 
-/** Kafka's errors mean different things to a member and to another client. */
+/**
+ * Restates Kafka's errors for the caller. If a member's group is gone, it is no longer a member. A client that is not a member
+ * gets `unknown-member-id` when the group has members, which really means that the group is not empty.
+ */
 function commitErrorOf(error: NonNullable<PartitionError>, isMember: boolean): NonNullable<PartitionError> {
   if (isMember) return error === 'group-id-not-found' ? 'unknown-member-id' : error;
   return error === 'unknown-member-id' ? 'non-empty-group' : error;

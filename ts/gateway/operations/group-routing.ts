@@ -100,7 +100,8 @@ export class GroupRouting {
   }
 
   /**
-   * See `ListRequest.isActive`. It resolves at the first such group, so the failover of another coordinator does not delay it.
+   * Whether some group is actively reading the topic, as `ListRequest.isActive` defines it. It resolves at the first such
+   * group, so the failover of another coordinator does not delay it.
    */
   hasActiveGroup(topic: string): Promise<Result<boolean, Failure>> {
     return new Promise((resolve) =>
@@ -162,7 +163,7 @@ export class GroupRouting {
       );
     } else if (call.operation === 'consumerHeartbeat' && isIsolated(this.#leaders.routing.view)) {
       // A heartbeat writes nothing, so a coordinator that has been replaced without knowing it would go on renewing a member's
-      // lease, while its successor gives the partitions to another member.
+      // right to its partitions, while its successor gives the partitions to another member.
       done(failed(isolated));
     } else {
       this.#groups.send(call.operation, call.request, (response) =>

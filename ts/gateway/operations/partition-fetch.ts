@@ -28,7 +28,10 @@ import type { Operations } from './operations.js';
 export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs' | 'isolation'> {
   readonly topic: string;
   readonly partition: number;
-  /** Allows leaving out the records of other keys, and ending at `until`. The key index then serves the fetch if it can. */
+  /**
+   * Allows leaving out the records of other keys, and ending at `until`. The *key index*, which lists where each key's records
+   * are, then serves the fetch if it can.
+   */
   readonly wanted?: { readonly keys: KeySet; readonly until: number } | undefined;
 }
 
@@ -51,7 +54,8 @@ type Done = (result: Result<Fetched, Failure>) => void;
 export function fetchPartition(operations: FetchOperations, request: PartitionFetchRequest, done: Done): void {
   const { leaders } = operations;
   const { topic, partition, sizeMin } = request;
-  // A fetch that will not wait must read the current offsets, so it must not look like one that may wait.
+  // With `sizeMin` 0 the fetch responds at once. Its `waitMs` must then be 0 too, because only that makes the fetch operation
+  // read the current offsets instead of cached ones.
   const waitMs = sizeMin === 0 ? 0 : request.waitMs;
   const { syncMark } = leaders;
   const startedMs = leaders.clock.monotonicMs();
@@ -118,7 +122,8 @@ function fetchFrom(
     const fromLog = { entries, sizeMax, sizeMin, waitMs: running.isAbandoned ? 0 : waitMs, isolation, isBorrowed: true };
     running.stop = fetch.start(fromLog, ({ results: [result], release }) => {
       assert(result !== undefined, () => 'a fetch has no result for its partition');
-      // The position was checked against the log of the earlier leader epoch only.
+      // The client's position was checked for truncation before the fetch began to wait. If the leader epoch has changed since,
+      // that check no longer holds. `not-leader` makes `withLeader` start again.
       if (!leaders.isCurrent(routed)) done(failed({ error: 'not-leader' }));
       else if (result.ok) done(withoutAborted({ ...result.value, routed, batches: result.value.batches, divergence: undefined }));
       else if (result.error.error === 'offset-out-of-range') reportDivergence('offset-out-of-range');

@@ -46,7 +46,8 @@ export function transactionPartitions(leaders: Leaders): TransactionPartitions {
       const found = leaders.find(topic, partition);
       if (!found.ok) return later(found);
       writeMarker(found.value, marker, (result) => {
-        // Only the view can say that a partition was deleted. A shard also lacks one that it has not opened.
+        // Other failures are made retriable, even an unknown partition. A shard also reports that for one that it has not
+        // opened yet, so only the cluster's metadata can say that a partition was deleted.
         const isFinal = result.ok || result.error.error === 'producer-fenced' || result.error.error === 'read-only-topic';
         later(isFinal ? result : failed({ error: 'leader-not-available' }));
       });

@@ -61,8 +61,8 @@ export interface ProduceEntry {
   /** Valid only during the call. */
   readonly batch: Uint8Array;
   /**
-   * Guards against producer sequence gaps. Absent for clients that wait until a producer's first batch is stored before
-   * sending more.
+   * Guards against producer sequence gaps. It rejects the batch if an earlier one of its idempotent producer must be sent again
+   * first. Absent for clients that wait until a producer's first batch is stored before sending more.
    */
   readonly sequenceCheck?: SequenceCheck | undefined;
 }
@@ -94,7 +94,10 @@ export interface ProduceRequest {
   readonly isFromNode?: boolean;
   /** Makes the only entry an import. Its `batch` then holds several batches, to which the topic's rules do not apply. */
   readonly asImport?: ImportTerms | undefined;
-  /** The only entry is stored only if its key is known to meet this. Otherwise it fails with `offset-conflict`. */
+  /**
+   * Makes the write conditional. The request must have one entry, which is stored only if its key is known to meet this
+   * condition. Otherwise it fails with `offset-conflict`.
+   */
   readonly keyCondition?: AppendCondition | undefined;
   /** How many invalid records the results may name in total, besides the first of each batch. The default is 0. */
   readonly furtherRecordsMax?: number;
@@ -352,7 +355,8 @@ class PendingProduce implements Deadline {
     const { compression } = routed.topic.rules;
     if (compression === undefined || this.#request.asImport !== undefined) this.#verifyOrSend(index, routed, batch);
     else if (this.#recompressions !== undefined) this.#recompressions.push(this.#recompress(index, routed, batch, compression));
-    // The entry has waited, for example for a leader. It cannot pause now, because later batches would overtake it.
+    // The entry has waited, for example for a leader, so `start` is no longer holding later batches back. The recompression
+    // must run without a pause, or they would overtake it.
     else runToEnd(this.#recompress(index, routed, batch, compression));
   }
 
@@ -368,7 +372,10 @@ class PendingProduce implements Deadline {
     else this.#send(index, routed, batch);
   }
 
-  /** A leader on another node verifies for itself. */
+  /**
+   * Whether the batch goes through the verification queue. A transactional one does, unless its leader is on another node and
+   * verifies for itself. Any other does only to stay behind an earlier batch of its connection that waits there.
+   */
   #mustQueue(routed: RoutedPartition): boolean {
     const { transaction, connection } = this.#request;
     return transaction === undefined ? this.#ports.verifications.has(connection, routed) : routed.route.shard !== remoteShard;
@@ -400,7 +407,7 @@ class PendingProduce implements Deadline {
     if (rejection !== undefined) return failed(rejection);
     const stored = visitorCheck?.(batch, routed.topic, routed.route.partition) ?? ok(batch);
     if (!stored.ok || asImport !== undefined) return stored;
-    // The headers that name its author have made a visitor's batch larger.
+    // The size is checked again, because `visitorCheck` adds headers that name the author to a visitor's records.
     const invalid =
       this.#checkSize(routed, stored.value) ??
       validateRecords(stored.value, routed, this.#ports, this.#expansion, this.#recordErrors);
@@ -435,8 +442,8 @@ class PendingProduce implements Deadline {
     if (submitted === 'overloaded') this.#complete(index, failed({ error: 'overloaded' }));
     else if (submitted === 'closed') this.#complete(index, failed({ error: 'shutting-down' }));
     else if (typeof submitted === 'object') this.#setCancelHandle(index, submitted);
-    // With acks=none, complete the entry once it is in the ring. Otherwise wait until it is stored, because the client's
-    // next batch could overtake it on the fast path.
+    // With acks=none, the entry completes once it is in the ring (`started`), which fixes its order. If it is `unordered`, it
+    // completes only when it is stored. Native code could otherwise store the client's next batch first.
     else if (submitted === 'started' && acks === 'none') this.#complete(index, ok(undefined));
   }
 

@@ -14,7 +14,7 @@ import { Alarm } from '../requests/alarm.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { runningQueue } from '../requests/queue.js';
 
-/** The partitions of a fetch that one shard leads. */
+/** The partitions of a share group's fetch that one *shard*, a storage thread of this or another node, leads. */
 export interface HostedPartitions {
   readonly host: ShareHost;
   readonly partitions: readonly SharedPartition[];
@@ -34,7 +34,10 @@ export interface ShareFetchPorts {
 
 type FetchCall = Extract<ShareCall, { operation: 'acquire' | 'wait' }>;
 
-/** A call with more partitions than this waits for its client's turn, and is charged to that client. */
+/**
+ * A call with more partitions than this goes through the request scheduler, which shares the thread among clients and charges
+ * the time to this one.
+ */
 const immediatePartitionsMax = 1000;
 const retryDelayMs = { min: 5, max: 200 };
 const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -122,7 +125,7 @@ export class ShareFetch {
         else this.#onFailure(each, each.result.error);
         if (each.result.ok) this.#mayWait = false;
       }
-      // A partition that has failed would end the wait at once.
+      // The fetch waits only for the partitions that did not fail, because a failed one would end the wait at once.
       const failedKeys = new Set(fetched.map(partitionKeyOf));
       const healthy = failedKeys.size === 0 ? partitions : partitions.filter((each) => !failedKeys.has(partitionKeyOf(each)));
       if (healthy.length > 0) this.#toAwait.push({ host, partitions: healthy });
@@ -148,7 +151,8 @@ export class ShareFetch {
     this.#retryLater();
     if (transientErrors.has(failure.error) || (followsLeaders && isLeaderFailure(failure))) return;
     this.#fetched.push({ topicId, partition, result: failed(failure) });
-    // A Kafka client must refresh its metadata at once. That cannot help with a missing group, and it would fetch in a loop.
+    // A Kafka client gets the failure at once, so that it can refresh its metadata. A missing group is reported only when the
+    // wait is over, because a refresh cannot help and the client would fetch in a tight loop.
     if (!followsLeaders && failure.error !== 'group-id-not-found') this.#mayWait = false;
   }
 

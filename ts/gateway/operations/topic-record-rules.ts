@@ -18,7 +18,8 @@ import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { isIntact } from './intact-batch.js';
 
-// Decides whether a partition takes producers' batches or imports. The store enforces the same, but cannot explain it.
+// Decides whether a partition takes producers' batches or imports. The native store enforces the same rule, but its error has
+// no helpful message.
 
 export interface ImportTerms {
   readonly expectedEnd: Offset;

@@ -109,7 +109,10 @@ function namingId<T>(result: Result<T, Failure>, transactionalId: string): Resul
   return failed({ ...result.error, message: `the transactional ID '${transactionalId.slice(0, 200)}' does not exist` });
 }
 
-/** Only a hanging transaction is aborted. Its coordinator could still commit any other in its remaining partitions. */
+/**
+ * Aborts a transaction in one partition, but only if it is *hanging*: no coordinator tracks it. A tracked one could still be
+ * committed in its other partitions, and would no longer be atomic.
+ */
 async function abortHanging(ports: Ports, { topic, partition, firstOffset }: HangingTransaction): Outcome<boolean> {
   const listed = await listTransactions(ports, false);
   if (!listed.ok) return listed;

@@ -35,7 +35,7 @@ const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'not-leader',
   'leader-not-available',
   'overloaded',
-  // The coordinator's view lacks a partition that this gateway has.
+  // The coordinator's copy of the metadata does not have a new partition yet.
   'unknown-partition',
 ]);
 
@@ -115,14 +115,20 @@ export class TransactionRouting {
   }
 }
 
-/** Checks what the coordinator stores. It only compares the identities in other calls with its own. */
+/**
+ * Validates the values that the coordinator stores: the transactional ID, and the producer ID and epoch of `init`. Those of
+ * other calls need no validation, because the coordinator only compares them with its own.
+ */
 function problemOf(call: TransactionCall): Failure | undefined {
   if (call.operation === 'list') return undefined;
   const current = call.operation === 'init' ? call.request.current : undefined;
   return transactionalIdProblem(call.request.transactionalId) ?? (current && producerIdentityProblem(current));
 }
 
-/** A write that is verified again after its transaction has ended could slip into the next one. */
+/**
+ * `concurrent-transactions` means that a transaction is ending, and is normally retried. It is not for `verify`, which asks
+ * whether a write belongs to the open transaction. A retry could let that write slip into the producer's next transaction.
+ */
 function isWorthRetrying({ operation }: TransactionCall, { error }: Failure): boolean {
   return transientErrors.has(error) || (error === 'concurrent-transactions' && operation !== 'verify');
 }

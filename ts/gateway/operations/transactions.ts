@@ -89,7 +89,8 @@ export class Transactions {
 
   /**
    * Aborts a producer's open transaction on one partition. If its coordinator is still running it, the whole transaction is
-   * aborted there, because a marker on one partition would tear it. Only a hanging one gets a marker of its own.
+   * aborted there, because it could otherwise be aborted here and committed elsewhere. Only a *hanging* one, which no
+   * coordinator tracks, gets an abort marker on this partition alone.
    */
   abortOpen(target: TopicPartition, producer: KnownProducer, done: Done<unknown>): void {
     this.#findOwner(producer.producerId, (transactionalId) => {

@@ -17,7 +17,10 @@ interface Addition {
   readonly waiting: Done<undefined>[];
 }
 
-/** A guard is voided only by a marker or an election, so more rounds than this mean that something else is wrong. */
+/**
+ * How often the three steps of `Verifier` are tried. Only a transaction marker or an election makes the last one fail, so more
+ * failures than this mean that something else is wrong.
+ */
 const roundsMax = 3;
 const additionCountMax = 1000;
 
@@ -29,8 +32,8 @@ const voided: Failure = {
 /**
  * Lets a producer start a transaction on a partition that this node leads (KIP-890).
  *
- * 1. The shard says that the transaction is open already, or issues a guard.
- * 2. The coordinator verifies that the partition belongs to the transaction, or adds it in the new flow.
+ * 1. The *shard*, which stores the partition, says that the transaction is open already, or issues a numbered *guard*.
+ * 2. The coordinator verifies that the partition belongs to the transaction, or adds it (transaction version 2).
  * 3. The shard confirms the guard, unless a marker has arrived since step 1.
  *
  * Without the guard, the transaction could end between steps 2 and 3. The write would then follow its own marker and open a
@@ -87,7 +90,7 @@ export class Verifier {
       done(ok(undefined));
       return;
     }
-    // The partition has been added already, and the classic flow's call changes nothing.
+    // The partition is in the transaction already. Version 0 makes the coordinator only verify that, and store nothing.
     this.#askCoordinator(routed, { ...claim, transactionVersion: 0 }, (asked) => {
       if (asked.ok) this.#owners?.add(claim);
       done(asked.ok ? ok(undefined) : asked);

@@ -38,7 +38,8 @@ const noBatch = new Uint8Array(0);
 const closed: Failure = { error: 'shutting-down' };
 
 /**
- * Queues the append calls to one shard that are waiting for ring space, or for an earlier append to the same partition.
+ * Queues the append calls to one *shard*, a thread that stores partitions. They reach it through a *ring*, a queue in shared
+ * memory. A call waits here for space in the ring, or is *held* behind an earlier append to the same partition.
  *
  * ```text
  * queue   a1 b1 a2 c1   the ring is full: all calls wait in one FIFO queue

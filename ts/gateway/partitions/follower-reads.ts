@@ -25,7 +25,10 @@ export class FollowerReads {
   readonly #isEnabled: boolean;
   /** The routes of replicas that failed a read. Any change to a topic replaces its routes, and so gives them another chance. */
   readonly #failed = new WeakSet<PartitionRoute>();
-  /** Sampled, so that a short election of the controller rarely moves every subscriber to the leaders and back. */
+  /**
+   * Whether this node was cut off from the cluster when that was last sampled. Using the current value would move every
+   * subscriber to the leaders and back during each short election of the controller.
+   */
   #wasIsolated = false;
 
   constructor(routing: Routing, isEnabled: boolean, count: FollowerReadCounts) {

@@ -1,4 +1,6 @@
-// Shares the threads of the key indexes among clients (decision 0175).
+// Shares the threads of the key indexes among clients (decision 0175). A replica's *key index* lists where each key's records
+// are. A *sender* is the key under which connections share limits, usually their user. A *visitor* is the holder of a limited
+// token, typically a web page. A client is in *debt* when it has used more than its quota.
 //
 // A read is a series of steps, each of which does a bounded amount of work (native/src/key_index). The gateway that knows the
 // client decides when its next step starts, so the same rules hold for a replica on another node.
@@ -53,7 +55,10 @@ export class KeyReads {
   readonly #ports: KeyReadsPorts;
   readonly #marking = new Set<TopicId>();
   readonly #stepQueues: ShardQueues = { inFlightMax: 8, byShard: new WeakMap() };
-  /** Most questions cost the leader little, and spend their time on the network. */
+  /**
+   * For the calls of `atLeader`. More may be in flight, because most cost the leader little and spend their time on the
+   * network.
+   */
   readonly #questionQueues: ShardQueues = { inFlightMax: 64, byShard: new WeakMap() };
   readonly #visitorSteps = new SerialTasks(waitingPerSenderMax);
   /** The selects that wait for their sender's quota. */
@@ -84,8 +89,8 @@ export class KeyReads {
   }
 
   /**
-   * Makes one call of `ShardPort.select` once the client is first in the queue. It fails if the client is over its quota, so it suits a caller that
-   * holds something that other clients need.
+   * Makes one call of `ShardPort.select` once the client is first in the queue. Unlike `select`, it fails instead of waiting if
+   * the client is over its quota. That suits a caller that holds something that other clients need.
    */
   step(routed: RoutedPartition, query: KeyQuery, done: Done): void {
     if (!this.#mayHaveIndex(routed.route.topicId)) return void done(ok(undefined));
@@ -110,6 +115,7 @@ export class KeyReads {
     const call = inRequest((resolve: Done<T>) => this.#call(routed, start, queue, resolve));
     const finish = inRequest((result?: Result<T, Failure>) => done(result ?? failed(tooMany)));
     const run = (among: FairQueue) => among.run(sender, () => new Promise<Result<T, Failure>>(call)).then(finish);
+    // Tasks with the same key run one at a time. `% 2` gives a visitor two keys for each leader, which is rule 3.
     const lane = `${route.leader} ${route.partition % 2} ${sender}`;
     if (principal?.visitor === undefined) void run(queues.others);
     else if (!this.#visitorSteps.add(lane, (next) => void run(queues.visitors).finally(next))) finish();

@@ -5,7 +5,10 @@ import type { CancelHandle } from './call-queue.js';
 /** How long a request waits for a leader. It covers the failover from a frozen node, which is fenced after three seconds. */
 export const leaderWaitMs = 5000;
 
-/** Catches what no change of the view announces, such as a new leader's high watermark becoming known. */
+/**
+ * Waiters are also retried at this interval. That catches what no change of the cluster's metadata announces, such as a new
+ * leader's high watermark becoming known.
+ */
 const pollMs = 40;
 /** The estimated memory of a waiting request, apart from its batch. */
 const waiterSize = 256;

@@ -99,7 +99,10 @@ export class Leaders {
   readonly #sync: () => Promise<void>;
   /** Reads that need the next sync anyway. Starting them with it lets their messages share system calls. */
   readonly #withNextSync: (() => void)[] = [];
-  /** The time at which the rounds so far would have ended at the average rate. */
+  /**
+   * Each round of `inRound` moves this 50 ms ahead. While it is more than 5 s in the future, new requests wait for the next
+   * round.
+   */
   #roundsEndMs = 0;
   #nextRound: (() => void)[] | undefined;
 
@@ -130,7 +133,8 @@ export class Leaders {
     const route = topic.partitions[partition];
     if (route === undefined || route.leader === this.routing.view.nodeId) return this.routing.findInTopic(topic, partition);
     if (route.leader !== noNode) return this.#remotes.find(topic, route);
-    // Why this node's replica is offline is final only if there is no other.
+    // The partition has no leader. With several replicas one may yet be elected, so the error is retriable. With one replica,
+    // `routing` gives the reason why it is offline.
     return route.replicas.length > 1 ? failed({ error: 'leader-not-available' }) : this.routing.findInTopic(topic, partition);
   }
 
@@ -174,7 +178,10 @@ export class Leaders {
     this.inRound(() => this.#awaitSync(leaderWaitMs, onSynced, size));
   }
 
-  /** Like `readCurrent`, but it reads during the sync. The result is current only if `isCurrent` holds for its leader afterwards. */
+  /**
+   * Like `readCurrent`, but it reads during the sync. The sync may reveal a new leader, so the caller must then check with
+   * `isCurrent` that it has read from the right one.
+   */
   whileSyncing<T>(read: (done: Done<T>) => void, done: Done<T>, size: number): void {
     let [result, isSynced]: [Result<T, Failure> | undefined, boolean | undefined] = [undefined, undefined];
     const finish = inRequest(
@@ -196,8 +203,8 @@ export class Leaders {
   }
 
   /**
-   * Starts a request that asks leaders for their offsets. While visitors send many, theirs start together in rounds, and then
-   * share their metadata sync and their calls to other nodes.
+   * Starts a request that asks leaders for their offsets. While visitors send many, theirs are collected for 50 ms and start
+   * together, as one *round*. They then share their metadata sync and their calls to other nodes.
    */
   inRound(start: () => void): void {
     if (runningQueue()?.principal.visitor === undefined) return void start();

@@ -32,7 +32,10 @@ interface Gap extends SequencedBatch {
   prematureCount: number;
 }
 
-/** How long a gap is remembered. This is longer than clients keep retrying. */
+/**
+ * How long a *gap* is remembered: the sequence numbers of a batch that was rejected and has not been sent again. This is longer
+ * than clients keep retrying.
+ */
 const gapExpiryMs = 600_000;
 /**
  * How long a gap is remembered if its batch may be retried on another node, where this guard cannot see it. This only has to
@@ -132,14 +135,16 @@ export class ProducerSequenceGuard {
         return rejectionAfter(gap);
       }
     }
-    // Either this is the retry, or the client has abandoned the missing batch, or only the log can tell.
+    // The gap closes for one of three reasons: this batch is the retry, the client has abandoned the missing batch, or another
+    // leader may have stored it. The log's own sequence check then decides.
     this.#close(partition, gap);
     return undefined;
   }
 
   /**
    * Returns the failure to report for one that came from the log. The log does not know of the batches that were rejected
-   * before they reached it, so a batch that arrives after such a gap has closed looks out of order to it.
+   * before they reached it, so a batch that arrives after such a gap has closed looks out of order to it. If the sequence
+   * number that the log expects is that of the gap, the batch gets the same error as if the gap were still open.
    */
   reported(partition: string, failure: Failure): Failure {
     const gap = this.#closed.get(partition);

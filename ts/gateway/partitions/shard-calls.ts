@@ -24,7 +24,7 @@ import { inRequest, runningQueue } from '../requests/queue.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './sequence-guard.js';
 
-/** The most that a visitor is charged for one search by time. */
+/** The most time that one search by timestamp counts against a visitor's `request_percentage` quota. */
 const searchMsMax = 0.5;
 const noBatch = new Uint8Array(0);
 /** Calls other than appends all use this key, so they share one queue. */
@@ -49,7 +49,8 @@ export class ShardCalls {
   #sentSize = 0;
 
   /**
-   * If `onException` returns, only the call that threw fails. By default it does not, because a local ring may be half written.
+   * If `onException` returns, only the call that threw fails. The default throws a `StorageFault`, which ends the process,
+   * because the call may have left a half-written entry in the ring.
    */
   constructor(port: ShardPort, limits: CallLimits, onException: (error: unknown) => void = throwStorageFault) {
     this.port = port;
@@ -97,8 +98,8 @@ export class ShardCalls {
   }
 
   /**
-   * Fails all queued appends. A failed log may never release the slots that fill the ring, so they could otherwise wait
-   * forever.
+   * Fails all queued appends. A log whose disk has failed may never release the earlier appends that fill the ring, so the
+   * queued ones could otherwise wait forever.
    */
   rejectAppends(failure: Failure): void {
     this.#appends.rejectAll(failure);

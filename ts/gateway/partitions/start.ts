@@ -69,10 +69,10 @@ export interface StartLookup {
 /**
  * Resolves a start to an offset, given the partition's known offsets. `done` may be called before this returns.
  *
- * If the requested offset is above the known high watermark, the shard is queried first. The client may have newer
- * information, because a produce response can arrive before the tail notification. In a replicated partition, only the shard
- * knows whether its high watermark is current and which leader epoch it has reached. It is queried unless the start needs
- * neither.
+ * If the requested offset is above the known high watermark, the *shard*, the thread that stores the partition, is queried
+ * first. The client may have newer information, because a produce response can arrive before the shard's notification of the
+ * new offsets. In a replicated partition, only the shard knows whether its high watermark is current and which leader epoch it
+ * has reached. It is queried unless the start needs neither.
  */
 export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: DoneWithLog): void {
   const { routed, start } = lookup;
@@ -109,7 +109,11 @@ function offsetIn(start: Start): number {
   return start.at === 'position' ? start.position.offset : 0;
 }
 
-/** The highest offset at which a reader may wait. A sole replica that knows its high watermark has never shown more than that. */
+/**
+ * The highest offset at which a reader may wait. With replicas that is the log end, because an earlier leader may have
+ * delivered records above this one's high watermark. A sole replica that knows its high watermark has never delivered any above
+ * it.
+ */
 export function readableEndOf({ route }: RoutedPartition, log: KnownLog): Offset {
   return route.replicas.length > 1 || !log.isHighWatermarkKnown ? log.logEnd : log.highWatermark;
 }
@@ -162,7 +166,9 @@ function resume(lookup: StartLookup, log: KnownLog, position: Position, done: Do
     done(offset < log.logStart ? diverged('offset-out-of-range', offset, log.logStart) : startAt(offset));
   };
   const uncleanEpoch = routed.topic.partitions[routed.route.partition]?.uncleanEpoch ?? -1;
-  // An epoch that the log lacks may have begun before the preceding one ends in this log. Everything read in it is gone.
+  // An unclean election can lose a whole epoch. Say the consumer has read offsets 0 to 98 in epoch 1, and the rest in epoch 2.
+  // The new log lacks epoch 2, and has epoch 1 up to offset 105. The two differ from 99 on, not from 105. So this goes back
+  // through the epochs that the consumer has read, until it finds one that the log has.
   const dropLostEpochs = (known: Offset, epochs: readonly ReadEpoch[]): void => {
     const last = epochs.findLast((epoch) => epoch.offset < known);
     if (last === undefined || Math.max(last.leaderEpoch, leaderEpoch ?? -1) >= uncleanEpoch) finish(known);

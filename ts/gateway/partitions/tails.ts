@@ -110,7 +110,10 @@ export class Tails {
     this.follow(routed, follower);
   }
 
-  /** Called after a change of the view. Ends the watches of local partitions that have a new route or leader epoch. */
+  /**
+   * Called after a change of the cluster's metadata. Ends the watches of local partitions that have a new route or leader
+   * epoch.
+   */
   endStale(isCurrent: (routed: RoutedPartition) => boolean): void {
     for (const [key, watch] of [...this.#watches]) {
       if (watch.routed.route.shard === remoteShard || isCurrent(watch.routed)) continue;

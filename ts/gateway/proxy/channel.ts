@@ -40,7 +40,7 @@ export interface ChannelEvents {
 }
 
 export const heartbeatMs = 1000;
-/** A gateway closes a connection that has had no calls or watches for this long. */
+/** A gateway closes a connection that has had no calls, and no watches on partitions' offsets, for this long. */
 export const idleMsMax = 60_000;
 
 const sizeFieldSize = 4;
@@ -101,7 +101,10 @@ export class Channel {
     this.#postponeHeartbeat();
   }
 
-  /** Messages in both directions replace heartbeats, even if there is only one call a second. */
+  /**
+   * Puts the next heartbeat off while messages flow in both directions, which shows that both ends are alive. The new delay is
+   * 1.25 s, so that even one call a second makes heartbeats unnecessary.
+   */
   #postponeHeartbeat(): void {
     const { clock } = this.#ports;
     const { bytesRead } = this.#socket;

@@ -100,6 +100,7 @@ export class ProxyClient implements RemoteRouting {
   #add({ topicId, partition, leader, leaderEpoch, replicas, isr, elr, shards }: PartitionRoute): RemotePartition | undefined {
     const node = this.#runningNode(leader);
     if (node === undefined) return undefined;
+    // `shards` names the shard of a partition that was moved on that node. Any other is on the shard that `shardOf` computes.
     const moved = shards?.[leader] ?? node.shardsCount;
     const shard = moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount);
     const connection = this.#connectionTo(node, servingThread(this.#ports.gateway, shard, node.shardsCount));

@@ -38,7 +38,10 @@ const redialMs = { min: 20, max: 1000 };
 /** A log may hold batches up to the largest `--message-size-max`, whatever this node's own setting is. */
 const frameSizeMax = 2 ** 30 + headerSizeMax;
 
-/** The connection from this gateway to one shard of one run of another node. It is dialled when a request needs it. */
+/**
+ * The connection from this gateway to one shard, or storage thread, of another node, until that node restarts. It is dialled
+ * when a request needs it.
+ */
 export class LeaderConnection {
   readonly node: ClusterNode;
   readonly port: RemoteShard;

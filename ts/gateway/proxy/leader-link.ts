@@ -38,15 +38,19 @@ export const formerLeaderWaitMs = 250;
 let lastRequestId = 0;
 
 /**
- * Forwards TypeScript's batches to one shard of another node, on the replication link that the fast path uses too
- * (native/src/fast_path/forwarder.rs). The first batch dials the link, unless this thread's shard follows that one anyway.
+ * Forwards TypeScript's batches to one shard of another node, on the replication link. Native code forwards the batches that it
+ * handles by itself on the same one (native/src/fast_path/forwarder.rs). The first batch dials the link, unless it already
+ * exists because this thread's shard replicates from that shard.
  */
 export class LeaderLink {
   readonly #leader: PeerShard;
   readonly #ports: LeaderLinkPorts;
   readonly #pending = new Map<number, Done>();
   #link: number | undefined;
-  /** Each proxy connection states it anew, because it shrinks as the cluster grows. */
+  /**
+   * The leader sends a window on each new proxy connection. It can differ from the last, because it shrinks as the cluster
+   * grows.
+   */
   #window: ProxyLimits | undefined;
   #cancelDial: (() => void) | undefined;
   #isFailingWaiters = false;
@@ -86,7 +90,10 @@ export class LeaderLink {
     return 'accepted';
   }
 
-  /** Ends the routes to these targets. Their batches in flight fail after `waitMs`, unless the former leader has responded. */
+  /**
+   * Stops forwarding to these targets, each of which is a partition in one leader epoch. Their batches in flight fail after
+   * `waitMs`, unless the former leader has responded.
+   */
   removeTargets(targets: readonly Target[], waitMs: number): void {
     const { native, deadlines, wake } = this.#ports;
     const link = this.#link;
@@ -121,7 +128,8 @@ export class LeaderLink {
     const { callsMax, appendSizeMax: sizeMax, batchSizeMax } = window;
     const link = this.#ports.native.openForwarding(this.#leader, { countMax: callsMax / 2, sizeMax }, batchSizeMax);
     this.#window = window;
-    // If the link has been replaced, the event of its end must come first.
+    // `openForwarding` may return a newer link than the current one. That is not used until `onEvent` has reported the end of
+    // the current one, and failed its batches.
     this.#link ??= link ?? undefined;
   }
 

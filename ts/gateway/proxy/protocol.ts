@@ -11,7 +11,9 @@
 //     unwatch                            ──►
 //     idle                               ──►                        no heartbeats until the gateway's next frame
 //
-// The gateway stays within the window, so the leader never has to stop reading. Unknown header fields are ignored.
+// The *window* is the number of calls and bytes that may be in flight. The gateway stays within it, so the leader never has to
+// stop reading. A *watch* is a call that stays open, and gets a *tail* whenever the partition's offsets advance. Unknown header
+// fields are ignored.
 //
 // Appends take the replication link instead (leader-link.ts), whose limits the window states too.
 
@@ -195,7 +197,8 @@ const calls = {
   ...shardCalls,
   ...groupCalls,
   writeMarker: { request: object({ marker }), response: anything },
-  // Checking each number would cost a call for each partition. One that is not a number leaves its partition unavailable.
+  // The response has the end offsets of many partitions. They are not validated here, which would cost a function call for
+  // each. A value that is not a number makes only its own partition count as unavailable.
   ends: { request: object({ queries: array(endsQuery) }), response: array(refine(anything, Array.isArray)) },
   turn: { request: object({ key: text, holder: text, holdMs: count }), response: anything },
   readKey: { request: keyQuestion, response: keyAnswer },

@@ -85,7 +85,7 @@ const tooManyPartitions: Failure = {
 /**
  * A shard of another node. Each handle stands for one partition in one leader epoch, and the calls of each kind stay in order.
  * Nothing is ever sent twice: a write without a response fails with `leader-changed`, and one that was not sent fails as not
- * stored. Appends take the replication link, and always use acks=all.
+ * stored. Appends always use acks=all. They take the *link*, a separate native connection that also carries replication.
  */
 export class RemoteShard implements RemoteShardPort {
   readonly #link: LeaderLink;

@@ -102,11 +102,12 @@ export class ServedGateway {
 
   #onMessage(header: Header, batch: Uint8Array): boolean {
     if (batch.length > 0 || !isToLeader(header) || (header.kind === 'start') !== (this.gateway === undefined)) return false;
-    // A busy connection may never drain completely.
+    // Watches postpone their reports while too much is unsent. Those are sent on a drain, and also here, because a busy
+    // connection may never drain completely.
     this.#watches.sendPostponed();
     if (header.kind === 'call') return this.#onCall(header);
     if (header.kind === 'unwatch') this.#watches.remove(header.id);
-    // The gateway closes first, unless it is gone.
+    // The gateway closes an idle connection after `idleMsMax`. This end waits twice as long, in case the gateway is gone.
     else if (header.kind === 'idle') this.#channel.pause(2 * idleMsMax);
     else {
       this.gateway = header.gateway;
@@ -120,7 +121,8 @@ export class ServedGateway {
     if (this.#callsCount >= this.#window.callsMax) return false;
     this.#callsCount += 1;
     this.#ports.count.request('served');
-    // This call concerns every partition that the node leads, so it must not wait for its target.
+    // This call concerns every partition that the node leads, so it skips `whenLeading`, which waits until this node leads the
+    // one partition that a call names.
     if (call.method === 'ends') {
       this.#ports.ends.serve(call.queries, (ends) => this.#respond(call, ok(ends)));
       return true;
@@ -174,14 +176,20 @@ export class ServedGateway {
       );
   }
 
-  /** The window does not bound the size of a coordinator's results. A call whose result must wait is repeated. */
+  /**
+   * The window does not bound the size of a coordinator's results. While too much is unsent, the result is replaced by an error
+   * that makes the gateway repeat the call.
+   */
   #ifSendable(result: Result<unknown, Failure>): Result<unknown, Failure> {
     if (!result.ok) return result;
     if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) return failed({ ...unread, error: 'coordinator-not-available' });
     return Buffer.byteLength(JSON.stringify(result)) > 2 * headerSizeMax ? failed(tooLarge) : result;
   }
 
-  /** Records that were acquired must be sent, so the check for unread data comes first. */
+  /**
+   * Serves a share group's call. Acquiring locks records for the member, so they must then be sent. The check for too much
+   * unsent data therefore comes before the call, and not after it as for a read.
+   */
   #share(call: Call, shareCall: ShareCall, routed: RoutedPartition): void {
     const acquires = shareCall.operation === 'acquire';
     if (acquires && this.#channel.unsentSize > 2 * this.#window.readSizeMax) {

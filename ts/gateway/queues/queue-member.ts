@@ -46,7 +46,10 @@ export interface AcquireRequest {
   readonly waitMs: number;
 }
 
-/** What becomes of a leaving member's records. See `SharePartition.release`. */
+/**
+ * What becomes of a leaving member's locked records. They are released at once, or stay locked. An `Absence` says why the
+ * client has gone without leaving, and `SharePartition.release` then decides.
+ */
 export type Records = 'release' | 'keep' | Absence;
 
 /** How many partitions a member reads besides its own, so that the records of a busy member do not wait for it. */
@@ -284,8 +287,9 @@ interface EnsuredOffsets {
 }
 
 /**
- * Gives a share group a start offset in those of the partitions where it has none. A partition's leader would do that only at the
- * first fetch, and from the group's config.
+ * Gives a share group a start offset in those of the partitions where it has none. A partition's leader would do that only at
+ * the first fetch, and could skip records that arrive before then. It would also use the group's config instead of the `start`
+ * that this member asked for.
  */
 async function ensureStartOffsets(
   { leaders, groupRouting, routing, clock }: QueuePorts,

@@ -48,7 +48,10 @@ export interface ClientLimits {
   /** `undefined` if no rate is limited. */
   readonly meter: ClientMeter | undefined;
   readonly connections: ConnectionCount | undefined;
-  /** The fast path does not measure time, so a `request_percentage` that is not the node's default keeps a client off it. */
+  /**
+   * Set if TypeScript must handle all of the client's requests, because it has a `request_percentage` that is not the node's
+   * default. Native code, which normally serves most of them, does not measure their time.
+   */
   readonly needsSlowPath?: boolean;
 }
 
@@ -66,8 +69,12 @@ const visitorQuotas = [
   ['request_percentage', 'requestPercentage'],
   ['max_connections', 'maxConnections'],
 ] as const;
+// *Spare time* is request time that visitors may use beyond their own quotas: 250 ms a second for all of them together.
 const spareTimeShape = { perSecond: 250, burstMs: 10_000, debtMsMax: 0 };
-/** Milliseconds for which a visitor holds turns to update keys: 2 s at once, and a tenth of the time in the long run. */
+/**
+ * A client that updates a key can take a *turn*, during which other updates of that key wait. A visitor may hold turns for 2 s
+ * at once, and for a tenth of the time in the long run.
+ */
 const turnTimeShape = { perSecond: 100, burstMs: 20_000, debtMsMax: 60_000 };
 /**
  * Limits the messages that no quota can delay, such as pings: so many per second, for each percent of a visitor's
@@ -181,8 +188,8 @@ export class QuotaEnforcer {
 
   /**
    * Returns the node's default quotas for a principal. Unrelated clients share the principal of an anonymous client or a scoped
-   * token without a subject, so these get one request-time bucket per address. With a single bucket, one of them could throttle
-   * all the others.
+   * token without a subject, so these get one `request_percentage` bucket per address. With a single bucket, one of them could
+   * throttle all the others.
    */
   #defaultsOf({ name, host, scope, subject }: Principal, user: string): AppliedQuotas {
     const { defaults } = this.#settings;

@@ -100,11 +100,11 @@ const tooMuchElsewhere: Failure = {
   error: 'quota-exceeded',
   message: 'this visitor has started too many searches or reads at once; retry later',
 };
-/** A visitor that owes more time than this loses the work that it has queued. */
+/** If a visitor's time quota would delay it for longer than this, its work that waits in `runElsewhere` fails. */
 const debtMsMax = 5000;
-/** A visitor's memory for each subscription that it may have. A filtered one of 24 partitions fits. */
+/** A visitor's memory for each subscription that it may have. That is enough for a filtered subscription to 24 partitions. */
 const sizePerSubscription = 10 << 10;
-/** A visitor pays this in advance for what a start costs on shards and other nodes. */
+/** Starting a subscription costs time on other threads and nodes. A visitor's time quota is charged this for it in advance. */
 const startMsPerPartition = 0.05;
 /** A sender's operations on more partitions than this run serially, with a pause after each. */
 const concurrentPartitionsMax = 128;
@@ -173,8 +173,8 @@ export class RequestQueue implements Holder {
   }
 
   /**
-   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To bound those copies, it does
-   * not wait for a turn.
+   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To keep such copies few, it
+   * starts at once if the queue is idle, even if the thread has used up this turn's time.
    */
   submit(bytes: Uint8Array, buffer?: ReceiveBuffer): void {
     const release = buffer && (() => buffer.release());
@@ -227,8 +227,9 @@ export class RequestQueue implements Holder {
   }
 
   /**
-   * Runs a visitor's work on a thread or a node that serves its tasks in order. Visitors take turns in `lane`, so a user waits
-   * for only a few of their tasks. The duration is charged up to `chargedMsMax`, because it includes waiting.
+   * Runs a visitor's work on a thread or a node that serves its tasks in order. Visitors are served round-robin in the queue
+   * `lane`, so a user waits for only a few of their tasks. The duration is charged up to `chargedMsMax`, because it includes
+   * waiting.
    */
   async runElsewhere<T>(
     lane: FairQueue,

@@ -1,6 +1,8 @@
 // Bounds what a request may cost a data thread, in every protocol (decision 0134).
 //
-// Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
+// Work is counted in *elements*: one for each item of a list, and one for every 256 bytes that are not records. A *sender* is
+// the key under which connections share limits, usually their user. A *visitor* is the holder of a limited token, typically a
+// web page. A *step* is a part of a request that runs without a pause.
 //
 // 1. Requests get about 1 ms of each iteration of the event loop. The others wait, and their senders are served round-robin. A
 //    long loop over a request's items or a response's rows continues in a later iteration (packages/common/src/stepwise.ts),
@@ -147,7 +149,7 @@ export class RequestScheduler {
     return runningMs < sliceMs * (this.#iterationMs / iterationMs) && this.#usedMs + runningMs < this.#iterationMs;
   }
 
-  /** While a crowd waits, the thread has no time to spare. */
+  /** Whether so many senders are waiting (see `crowd`) that the thread has no time to spare. */
   get isCrowded(): boolean {
     return this.#iterationMs > iterationMs;
   }
@@ -165,7 +167,8 @@ export class RequestScheduler {
   }
 
   /**
-   * Records the time that a request has used. Only a new iteration resets it. None is scheduled until half of it is used.
+   * Records the time that a request has used. Only `#runIteration` resets the total. That is scheduled once the total reaches
+   * 0.5 ms, so that a few cheap requests cause no extra callback.
    */
   spend(durationMs: number): void {
     this.#usedMs += durationMs;
@@ -190,13 +193,14 @@ export class RequestScheduler {
   }
 
   #runIteration(): void {
-    // The sockets may not have been polled since a request overran the iteration in which it arrived. The steps then wait again.
+    // If a new request has run for more than 1 ms, this callback may come before the sockets are polled again. The waiting
+    // steps then skip this iteration, so that other clients' input is read first. With a crowd they run anyway.
     const isCrowded = this.#sendersCount >= crowd.sendersCount;
     const hasOverrun = this.#usedMs > iterationMs && !isCrowded;
     this.#iterationMs = isCrowded ? crowd.iterationMs : iterationMs;
     this.#usedMs = 0;
     if (!hasOverrun) this.#runSteps(isCrowded);
-    // A new request of a sender without a backlog starts at once.
+    // The steps' time is forgotten, so that a new request of a sender that has no waiting steps can start at once.
     this.#usedMs = 0;
     this.#isIterationScheduled = false;
     if (this.#sendersCount > 0) this.#scheduleIteration();

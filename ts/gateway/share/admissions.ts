@@ -7,8 +7,9 @@ export interface AdmissionsTotal {
  * The members that have recently used one share partition.
  *
  * The coordinator does not announce that a group was reset or deleted. Both need an empty group, so a member that the share
- * partition has not seen gets records only after a write has confirmed the state epoch. The member is then *admitted*. That
- * write also stores an SDK worker's session timeout, for the next leader.
+ * partition has not seen gets records only after the coordinator has accepted a write of the partition's state, which it would
+ * reject after a reset. The member is then *admitted*. That write also stores the session timeout of an *SDK worker*, a member
+ * that uses Millrace's own client, for the next leader.
  */
 export class Admissions {
   readonly #total: AdmissionsTotal;

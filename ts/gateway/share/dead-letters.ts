@@ -1,6 +1,9 @@
-// Dead-letter topics of share groups. The rules for the topic and the format of a dead letter are those of Kafka 4.4 (KIP-1191).
-// The dead letter of an SDK worker also has the worker's error and the record's own headers. Every copy of a visitor's record keeps
-// the headers that name its author, because it would otherwise look like a trusted client's.
+// Dead-letter topics of share groups. The rules for the topic and the format of a dead letter are those of Kafka 4.4
+// (KIP-1191). A *dead letter* reports a record that a member has rejected, or that has reached its delivery limit. The record
+// is *archiving* until its dead letter is written. If the member was an *SDK worker*, one that uses Millrace's own client, the
+// dead letter also has the worker's error and the record's own headers. The node adds headers that name the author to each
+// record of a *visitor*, an untrusted client such as a web page. A dead letter always keeps those, because it would otherwise
+// look like a trusted client's record.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import { Semaphore } from '@millrace/common/semaphore';
@@ -202,7 +205,8 @@ export class DeadLetterWriter {
       } else {
         const scanned = yield* scanner.scan(read.value.chunk, { from, visit, pause });
         if (scanned.ok) letters.addHeadersOnly(scanned.value.next, compacted);
-        // If the scan got anywhere, the damage may be in a later batch than the next record's.
+        // A batch is damaged. If the scan added no dead letter, the record at `from` is unreadable and gets one without its
+        // contents. Otherwise the damage may lie beyond the next record, so the loop reads again from there.
         else if (letters.nextOffset === from) letters.addHeadersOnly(from + 1, scanned.error.message ?? scanned.error.error);
       }
     }
@@ -211,7 +215,7 @@ export class DeadLetterWriter {
 }
 
 const compacted = 'compaction has removed the record';
-/** The cost of building one dead letter, in the scanner's units. */
+/** The cost of building one dead letter, in the scanner's units of about 100 ns. */
 const letterCost = 50;
 const copiedHeadersMax = 1_000;
 const headerPrefix = '__dlq.errors.';
@@ -265,6 +269,7 @@ class DeadLetterBatch {
   add(key: Uint8Array | null, value: Uint8Array | null, headers: readonly RecordHeader[] = []): undefined {
     const { ranges } = this.#request;
     const range = ranges[this.#index] as ArchivingRange;
+    // Only the records of SDK workers have an `error`, and only they keep all their headers.
     const copied = (range.error === undefined ? headers.filter(namesAuthor) : headers)
       .map((header) => ({ name: Buffer.from(header.name), value: header.value && Buffer.from(header.value) }))
       // A producer must not be able to forge the dead letter's own headers.

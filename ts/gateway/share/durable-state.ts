@@ -1,4 +1,8 @@
-// Stores a share partition's window at the group's coordinator, so that the next leader can continue from it.
+// Stores the progress of one share group in one partition at the group's coordinator, so that the next leader can continue from
+// it. That progress is the *window*: the first offset that was never delivered, and the unfinished ranges below it. A record
+// that is released with a delay is *postponed*. Many long delays would fill the window, so such records are *parked*: moved
+// into *pages* of 250 that the coordinator stores separately. A page is *unparked*, returned to the window, shortly before it
+// is due.
 //
 // Two leaders may both believe that they lead the partition. Say the old one has state epoch 3. The new one opens the state,
 // which raises the epoch to 4. The coordinator now rejects the old leader's writes, so its acknowledgements fail, and no record
@@ -153,7 +157,8 @@ export class DurableState {
           this.#storedVersion = version;
           window.onStored(version, state.nextOffset);
           this.#unparkedIds = this.#unparkedIds.slice(unparkedIds.length);
-          // More records may wait to be parked than one write carries.
+          // This write carried as many pages as one can, so more records may wait to be parked. Its callbacks move to the next
+          // write, which makes sure that there is one.
           if (this.#parked.length === pageLimits.perWriteMax) this.#waiting.push(...waiting.splice(0));
           for (const page of this.#parked) this.#addPage(summaryOf(page), page.parkedMs);
           this.#parked = [];
@@ -171,7 +176,7 @@ export class DurableState {
     if (this.#pages.length + pageLimits.perWriteMax > pageLimits.perPartitionMax) return;
     const { leaderEpoch } = this.#routed.route;
     const pages = window.park();
-    // Taken afterwards, so that no record is due too early.
+    // The pages' delays count from this time. It is read after `park` has computed them, so that no record is due too early.
     const parkedMs = this.#clock.monotonicMs();
     this.#parked = pages.map((state) => ({ id: this.#nextPageId++, state: { ...state, leaderEpoch }, parkedMs }));
   }
@@ -219,7 +224,11 @@ export function configuredStart(
   return { at: reset.kind === 'earliest' ? 'beginning' : 'end' };
 }
 
-/** Adds the records that the former leader may have delivered since its last write. */
+/**
+ * Adds the records that the former leader may have delivered since its last write. A state has `reclaimMs` if members may still
+ * claim such records as theirs. The leader then stayed within `unstoredMax` of the stored `nextOffset`: if that is 16, offsets
+ * 16 to 2,015 are added as unfinished.
+ */
 function withUnstored(state: ShareState): ShareState {
   const { nextOffset, unfinished } = state;
   // Leaders that follow each other without finishing anything must not let the state grow without limit.

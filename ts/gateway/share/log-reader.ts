@@ -65,7 +65,8 @@ export class LogReader {
 
   #acquireFrom({ window, from, end, isolation, rules, claim }: LogRead, read: ReadResult): Parameters<Done>[0] {
     if (read.batches === undefined) {
-      // Compaction has removed the batches. The end that the read reports may include later ones that it did not see.
+      // Compaction has removed the batches. Only offsets below `end`, which was taken before the read, are skipped. The end
+      // that the read reports may include later batches that it did not see.
       window.skip(from, Math.min(end, visibleEndOf(read, isolation)) - 1);
       return ok(undefined);
     }

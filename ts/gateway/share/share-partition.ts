@@ -1,11 +1,15 @@
 // Serves one partition to one share group, on the partition's leader. docs/internals/share-groups.md explains the mechanism.
 //
-// It first opens the group's stored state at the coordinator (durable-state.ts), and builds the window of unfinished records from
-// it (window.ts). A fetch then reads batches from the log and locks their records (log-reader.ts). An acknowledgement changes the
-// window at once, and succeeds when the coordinator has stored that change. Timers expire locks and end delays.
+// It first opens the group's stored state at the coordinator (durable-state.ts), and builds the window of unfinished records
+// from it (window.ts). A fetch then reads batches from the log and locks their records (log-reader.ts). An acknowledgement
+// changes the window at once, and succeeds when the coordinator has stored that change. Timers expire locks, and end the delays
+// of records that were released with one. A rejected record is *archiving* until it is reported in the group's dead-letter
+// topic. Records with long delays are *parked* in pages at the coordinator, and return shortly before they are due.
 //
 // The window is only a working copy. If it can no longer be trusted, the share partition closes, and a new one starts from the
-// stored state.
+// stored state. For example, a new leader or a reset of the group raises the *state epoch*, and the coordinator then rejects
+// this one's writes as `fenced`. An *SDK worker* is a member that uses Millrace's own client. It sends heartbeats here, and
+// after a change of leader it can *reclaim* the records that it was working on.
 
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -283,7 +287,8 @@ export class SharePartition implements TailFollower {
     }
     const isSilent = absence === 'silent';
     this.#sessions.delete(memberId);
-    // A session also ends when its member just holds no more records here.
+    // A worker sends heartbeats only to partitions where it holds records. Silence therefore need not mean that it has gone,
+    // and it stays admitted.
     if (!isSilent) this.#members.remove(memberId);
     const version = this.#window?.version;
     const released = this.#guard('release', () => ok(void this.#window?.release(memberId, this.#config, isSilent)));
@@ -359,7 +364,11 @@ export class SharePartition implements TailFollower {
     return this.#members.isAdmitted(memberId) && this.#firstAvailable() !== undefined;
   }
 
-  /** The first write also makes the start offset durable before any record is delivered. */
+  /**
+   * Lets these members acquire records, once a write has succeeded. The coordinator does not announce that a group was reset.
+   * But a reset needs an empty group, so a write for each new member finds that out in time. The first write also makes the
+   * start offset durable before any record is delivered.
+   */
   #admit(memberIds: readonly string[]): void {
     const admit = this.#members.prepare(memberIds);
     this.#window?.setReclaimMs(this.#members.sessionTimeoutMsMax);
@@ -392,10 +401,13 @@ export class SharePartition implements TailFollower {
     };
     const read = { ...limits, window, from, end: this.#visibleEnd(config), isolation: this.#isolation(config) };
     this.#reader.acquire({ ...read, rules: config, claim, guard: (change) => this.#guard('acquire', change) }, (result) => {
-      // The shard's reply holds a lease until this callback returns, and the next read takes one of its own.
+      // The memory of the batches that were read stays reserved until this callback returns. Continuing afterwards keeps the
+      // next read from reserving more on top of it.
       queueMicrotask(() => {
         this.#isReading = false;
-        // Skipped offsets become durable with the acknowledgement of the records beside them, if there are any.
+        // The read may have finished offsets that have nothing to deliver, such as transaction markers. If it acquired records
+        // too, their acknowledgement will store that. Otherwise it is written now. So is a window that is far ahead of the
+        // stored one, because deliveries would soon have to wait for that.
         const mustWrite = result.ok && (result.value === undefined || window.isFarAhead);
         if (mustWrite && window.version !== version) this.#write(() => undefined);
         done(this.#isClosed ? this.#nothing() : result);
@@ -454,11 +466,13 @@ export class SharePartition implements TailFollower {
     if (this.#window === undefined) return;
     this.#durable.write(this.#window, (written) => {
       if (!written.ok && written.error === fenced) this.close(undefined);
-      // A window that cannot be stored would go on growing, so the next one starts from the last state that was.
+      // A window that cannot be stored would go on growing, so this share partition closes, and the next starts from the last
+      // stored state.
       if (!written.ok && written.error === coordinatorFull) this.close(coordinatorFull);
       done(written);
       if (this.#isClosed) return;
-      // Admissions, unparked records and invariant 5 of the window all wait for a write.
+      // A write can make records available: to a newly admitted member, from a page that has returned, or because deliveries
+      // were as far beyond the stored window as they may be.
       if (written.ok) this.#wakeNext();
       else this.#reviewAlarm.set(retryDelayMs);
       this.#watchPages();

@@ -43,7 +43,10 @@ export interface HostLimits {
   readonly partitionsMax: number;
   /** Members, counted once for each share partition that they use. */
   readonly membersMax: number;
-  /** Waiting members, in units of `costOfWait`. A wait can outlive its fetch. */
+  /**
+   * Waiting members, in units of `costOfWait`. A wait needs its own limit, because it is not cancelled when its fetch gets
+   * records elsewhere.
+   */
   readonly waitsCostMax: number;
 }
 
@@ -203,7 +206,10 @@ export class SharePartitions implements ShareHost {
     return found.ok ? (found.value?.keepAlive(request) ?? ok([])) : found;
   }
 
-  /** A new leader may first hear of a group from a worker that is busy with its predecessor's records. */
+  /**
+   * Normally only a fetch opens a share partition. But a member may still be working on records from the previous leader, and
+   * ask to keep them (`canReclaim`) before any member has fetched here. That opens it too.
+   */
   #findOrOpen(member: ShareMember, key: SharedPartition, canReclaim: boolean): Result<SharePartition | undefined, Failure> {
     const partition = this.#find(member.groupId, key);
     return partition === undefined && canReclaim ? this.#open(member, key) : ok(partition);
@@ -227,7 +233,7 @@ export class SharePartitions implements ShareHost {
     const { routing, shard } = this.#ports;
     const topic = routing.view.topicById(shared.topicId);
     const found = topic && routing.findInTopic(topic, shared.partition);
-    // The caller's view may be ahead of this thread's.
+    // The caller may have newer metadata than this thread, so the error is one that it retries.
     if (found === undefined || (found.ok && found.value.route.shard !== shard)) return failed({ error: 'leader-not-available' });
     if (!found.ok) return found;
     if (this.#partitionsCost + costOfPartition(groupId) > this.#ports.limits.partitionsMax) return this.#reject();
@@ -258,6 +264,7 @@ export class SharePartitions implements ShareHost {
     this.#count += 1;
     this.#partitionsCost += costOfPartition(groupId);
     this.#groups.set(groupId, group.set(key, partition));
+    // Tasks with the same key run one at a time, so `loadingMax` keys for each group allow that many loads at once.
     this.#loads.add(`${group.size % loadingMax} ${groupId}`, (next) => partition.start(next));
     return partition;
   }

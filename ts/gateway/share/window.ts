@@ -43,7 +43,10 @@ export interface Lock {
   readonly memberId: string;
   /** Monotonic time at which the lock expires. */
   readonly endMs: number;
-  /** The dead letters of such a member's records always have an error. */
+  /**
+   * Whether the member is an *SDK worker*, which uses Millrace's own client. If it gives up a record, the *dead letter* that
+   * reports this in the dead-letter topic always has an error text.
+   */
   readonly isOfSdkWorker?: boolean;
 }
 
@@ -86,13 +89,19 @@ interface Range {
   readonly unparkedIn?: number | undefined;
   readonly archiveCause?: ArchiveCause | undefined;
   readonly error?: string | undefined;
-  /** The first lock that ended because its member was silent. See `release`. */
+  /**
+   * The first lock that ended early because its member's heartbeats stopped. That member may still accept the records until
+   * `endMs`. See `release`.
+   */
   readonly lapsed?: Lock | undefined;
 }
 
 /** The most unfinished records, so that the state always fits in one record and in one message between nodes. */
 export const unfinishedMax = 10_000;
-/** With SDK workers, deliveries stay less than this far beyond the stored next offset. That bounds the records in doubt. */
+/**
+ * With SDK workers, deliveries stay less than this far beyond the stored next offset. If that is 16, a new leader knows that no
+ * record above 2,015 has been delivered, and so which ones a worker may still be working on.
+ */
 export const unstoredMax = 2_000;
 /**
  * Once `countMin` records are postponed for more than `delayMsMin`, they are parked. A page returns `leadMs` before its first
@@ -172,7 +181,10 @@ export class InFlightWindow {
     for (const range of this.#ranges) this.#addToCounts(range, 1);
   }
 
-  /** Increases with every change that must become durable. Acquiring a record is one only for invariant 5. */
+  /**
+   * Increases with every change that must become durable. Locks are not stored, so acquiring records counts only when
+   * `isFarAhead` holds, to cause the write that invariant 5 will soon need.
+   */
   get version(): number {
     return this.#version;
   }
@@ -256,14 +268,20 @@ export class InFlightWindow {
     this.#stored = { version, nextOffset };
   }
 
-  /** Takes the longest session timeout of the current SDK workers, or 0. Those of the former leader count until their time is up. */
+  /**
+   * Takes the longest session timeout of the current SDK workers, or 0. While records are in doubt the value cannot fall,
+   * because the former leader's workers may still reclaim them.
+   */
   setReclaimMs(timeoutMs: number): void {
     const reclaimMs = this.#inDoubtCount > 0 ? Math.max(this.#reclaimMs, timeoutMs) : timeoutMs;
     if (reclaimMs !== this.#reclaimMs) this.#version += 1;
     this.#reclaimMs = reclaimMs;
   }
 
-  /** Locks those of the records that are in doubt, unless the stored state shows that this delivery has ended. */
+  /**
+   * Gives a worker back its lock on those of the records that are in doubt. A stored delivery count includes only deliveries
+   * that have ended. So if it is 1, a worker with delivery 2 gets the lock, and one with delivery 1 does not.
+   */
   reclaim({ first, last, deliveryCount = 0 }: Pick<Acknowledgement, keyof DeliveredRange>, lock: Lock): void {
     if (this.#inDoubtCount === 0) return;
     this.#rewrite(first, last, (range) =>
@@ -509,6 +527,7 @@ export class InFlightWindow {
   }
 
   #firstNotHeld({ first, last, type, isResent = false }: Acknowledgement, memberId: string): number | undefined {
+    // An earlier attempt of a resent acknowledgement may have been applied. Records that already have its outcome are no error.
     const mayBeApplied = isResent && type !== 'renew';
     let at: number = first;
     for (let index = this.#indexOf(first); at <= last; index++) {
@@ -556,7 +575,10 @@ function errorOf({ lock }: Range, event: 'released' | 'expired', given: string |
   return given ?? (lock?.isOfSdkWorker ? noErrorGiven[event] : undefined);
 }
 
-/** With a limit of 2, every redelivery is the last attempt, and single records would be too slow. */
+/**
+ * Whether the next delivery is the records' last, in which case each is delivered alone. A limit of 2 is exempt: every
+ * redelivery would be the last, and delivering all of them one by one would be too slow.
+ */
 function isLastAttempt({ deliveryCount }: Range, { shareDeliveryCountLimit }: WindowRules): boolean {
   return shareDeliveryCountLimit > 2 && deliveryCount + 1 >= shareDeliveryCountLimit;
 }

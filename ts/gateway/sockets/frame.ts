@@ -1,6 +1,8 @@
 import type { LeasedRegion } from '../../model/ports.js';
 
-/** Batches sent zero-copy from their segment file to the socket, protected by a lease. */
+/**
+ * Batches sent zero-copy from their segment file to the socket. `chunk` keeps the file open until it is released.
+ */
 export interface FilePart {
   readonly chunk: LeasedRegion;
   /**

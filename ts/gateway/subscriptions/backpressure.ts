@@ -15,7 +15,7 @@ import type { Frame } from '../sockets/frame.js';
 
 /** The sending side of a connection's socket. */
 export interface SocketWriter {
-  /** Whether the socket can send a file region now. */
+  /** Whether the socket can send a byte range of a segment file with `sendfile` now. */
   readonly canSendFile: boolean;
   /** The connection's id in native code. Set only if native code writes pushes to this socket itself. */
   readonly nativeNumber?: number | undefined;
@@ -29,7 +29,10 @@ export interface SocketWriter {
 export interface SendBudgetSettings {
   /** The budget for all connections together, in bytes. */
   readonly sizeMax: number;
-  /** The most that a connection is granted before its buffer is checked again. */
+  /**
+   * The largest *round*: the bytes that a connection may be charged before its socket's buffer is measured again. Rounds shrink
+   * as connections open, so that one round for each takes about a quarter of the budget.
+   */
   readonly roundSizeMax: number;
   /** Maximum bytes of responses buffered for one blocked connection. */
   readonly unreadSizeMax: number;
@@ -93,7 +96,10 @@ export class Flow {
    */
   readReservation = 0;
   isBlocked = false;
-  /** NaN until first blocked, so that V8 stores the field as a double from the start. See `smallInteger`. */
+  /**
+   * NaN until first blocked, so that V8 stores the field as a double from the start. Changing from an integer to a double later
+   * would make V8 migrate every `Flow`, which pauses the thread.
+   */
   blockedSinceMs = Number.NaN;
   /** Bytes that were buffered when the connection blocked, plus those added since. */
   blockedSize = 0;
@@ -111,7 +117,10 @@ export class Flow {
 export interface CatchUpReader {
   /** Whether the reader still needs a read. */
   needsRead(): boolean;
-  /** Bytes that its credit allows it to send. It is 0 only if `PushQuota.mayPush` has just returned false. */
+  /**
+   * Bytes that it may send. Its *credit*, what the client has said that it is ready to receive, is one limit. It is 0 only if
+   * `PushQuota.mayPush` has just returned false.
+   */
   sizeWanted(): number;
   /**
    * The size of a batch that was read but could not be sent. The next grant must be at least this large, regardless of
@@ -331,7 +340,8 @@ export class SendBudget implements Deadline {
     if (!flow.isBlocked) return;
     flow.isBlocked = false;
     this.#stalled.delete(flow);
-    // There is no other notification: a socket reports a drain only for data that it buffered itself.
+    // The owner must be told here, because `onDrain` may never follow: a socket reports a drain only for data that it buffered
+    // itself.
     flow.owner.onWritable();
   }
 

@@ -32,10 +32,10 @@ export interface FeedMember {
   readonly flow: Flow;
   /** The id of its native cursor, or 0 before it has started. */
   readonly cursor: number;
-  /** Where its cursor has stopped. */
+  /** The offset at which its cursor has stopped. */
   readonly next: Offset;
   readonly selection: Selection | undefined;
-  /** The offsets from its first start to the partition's end at that time. */
+  /** The records that already existed when it subscribed. Empty unless the client has asked for only a sample of those. */
   readonly history: { readonly from: Offset; readonly until: Offset };
   /** The request queue of the reader's client. */
   readonly stepQueue: StepQueue | undefined;
@@ -66,7 +66,11 @@ export interface FeedPorts {
   release(feed: Feed): void;
 }
 
-/** How long a feed stays with the proxy connection after its leader has refused a fetch, or the replication link has closed. */
+/**
+ * A partition on another node can be followed in two ways. Native code fetches it on the *replication link* between the two
+ * shards, and TypeScript gets its tails on a separate connection. If the leader refuses a native fetch, or the link closes, the
+ * feed passes tails for this long before it tries the link again.
+ */
 const rewatchMs = 1000;
 const retryMs = { min: 100, max: 10_000 };
 
@@ -86,12 +90,12 @@ export function feedName(routed: RoutedPartition, isolation: Isolation, isFilter
 
 /**
  * One partition at one isolation level, as the cursors of this thread follow it. A feed reads from one replica. If that is this
- * node's, it carries on through clean elections, and its readers do nothing. Otherwise it fails, and each continues on a new
- * feed.
+ * node's, it carries on through clean elections, and its readers do nothing. Otherwise an election makes the feed fail, and
+ * each reader continues on a new feed.
  *
- * It opens by watching the partition, which checks the replica's role, and then lets the fast path follow the log. Until that is
- * possible, for example while the link to the leader connects, it passes each tail on. It also makes the reads that the cursors
- * ask for.
+ * It opens with a *watch*, a request for the partition's tails, which also checks the replica's role, and then lets the fast
+ * path follow the log. Until that is possible, for example while the link to the leader connects, it passes each tail on. It
+ * also makes the reads that the cursors ask for.
  */
 export class Feed implements TailFollower, CursorEventTarget {
   readonly id: number;
@@ -130,7 +134,7 @@ export class Feed implements TailFollower, CursorEventTarget {
     return this.#state === 'native';
   }
 
-  /** Its offsets and its route may be out of date meanwhile, so no reader may start. */
+  /** While the replica changes its role, the feed's offsets and route may be out of date, so no reader may start. */
   get isAwaitingRole(): boolean {
     return this.#state === 'awaiting-role';
   }
@@ -239,7 +243,8 @@ export class Feed implements TailFollower, CursorEventTarget {
     const native = this.ports.cursors.change();
     const { route } = this.routed;
     const { batches } = tail;
-    // In a cluster only a change of leader truncates a log, and that ends the feed.
+    // A falling high watermark means that the log was truncated, so the cursors must start again. This is checked only for a
+    // local partition with one replica. A replicated log is truncated only by a change of leader, which ends the feed anyway.
     const isSoleReplica = route.shard !== remoteShard && route.replicas.length === 1;
     if (isSoleReplica && tail.highWatermark < this.#tailEnd) {
       native.breakFeed(this.id);
@@ -252,7 +257,10 @@ export class Feed implements TailFollower, CursorEventTarget {
     this.#tryFastPath();
   }
 
-  /** Each cursor reads a larger batch for itself. */
+  /**
+   * Copies batches to native code, for all cursors. Those above `pushSizeMax` are left out, and each cursor then reads them
+   * from the log for itself.
+   */
   #supply(from: Offset, batches: Batches): void {
     if (batches.size <= this.ports.pushSizeMax)
       this.ports.cursors.change().addBatches(this.id, from, batches, Buffer.concat(batches.parts));

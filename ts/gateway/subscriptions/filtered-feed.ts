@@ -85,7 +85,8 @@ export class FilteredFeed extends Feed {
     const { pushes, scannedSize, tooLarge } = scan.finish();
     if (pushes.length > 0 && ends !== undefined)
       return ok({ ...ends, logStart: next, pushes: pushes.map(batchesOf), scannedSize });
-    // The reader stays where it is and queues again, so a long pass does not keep one of the thread's few reads for itself.
+    // The key index needs another step. An empty result leaves the reader where it is, and it queues again. A thread runs only
+    // a few reads at a time, and a long search must not keep one of them for itself.
     if (end.kind === 'unfinished') return ok({ logStart: next, highWatermark: next, lastStable: next, pushes: [], scannedSize });
     if (tooLarge !== undefined) {
       const message = `the record at offset ${tooLarge} has more than ${filterLimits.recordSizeMax} bytes; skip it, or read it without a filter`;

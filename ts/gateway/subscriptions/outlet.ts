@@ -85,7 +85,7 @@ export class Outlet implements CursorEventTarget {
     return size;
   }
 
-  /** Its subscriptions must be closed. */
+  /** The connection's subscriptions must be closed first. */
   close(): void {
     const unusedSize = this.#cursors.native.setQuota(this.id);
     if (unusedSize > 0) this.#flow.quota?.chargeSent(-unusedSize);

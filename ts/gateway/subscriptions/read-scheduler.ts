@@ -39,8 +39,8 @@ export class ReadScheduler {
   }
 
   /**
-   * Runs `read` when the connection is next and its quotas allow that, with up to `sizeMax` bytes of send memory. If the
-   * connection closes first, or the read is no longer wanted, the steps never continue.
+   * Runs `read` when the connection is next and its quotas allow that, with a grant of up to `sizeMax` bytes. If the connection
+   * closes first, or the read is no longer wanted, this generator is never resumed.
    */
   *whenScheduled<T>(flow: Flow, sizeMax: number, needsRead: () => boolean, read: (granted: number) => Steps<T>): Steps<T> {
     const sizeWanted = () => (flow.quota?.mayPush(true) === false ? 0 : sizeMax);
@@ -106,8 +106,9 @@ export class ReadScheduler {
     this.#head += 1;
     flow.isQueued = false;
     if (size === 0) {
-      // The readers keep their places. If they queued anew, the same one would always come first on a slow link. A quota's debt
-      // can last for days, so those that have timed out must not stay behind the first.
+      // The readers keep their places. If they queued anew, the same one would always come first on a slow link. Those that no
+      // longer need a read are removed wherever they are in the queue. A client that is far over its quota can be throttled for
+      // days, and they would pile up meanwhile.
       for (const waiting of flow.waitingReaders ?? []) if (!waiting.needsRead()) dequeue(flow, waiting);
       return true;
     }

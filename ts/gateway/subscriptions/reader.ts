@@ -6,8 +6,9 @@
 //
 //   waiting-for-leader ──► starting ──► idle ──► running ──► queued ──► reading ──► idle …
 //
-// Say the cursor is at offset 100, and memory has the batches from 900 on. The reader reads and sends from 100, in as many reads
-// as the client's credit and quotas require. From 900 on, the cursor runs without it.
+// Say the cursor is at offset 100, and memory has the batches from 900 on. The reader reads and sends from 100, in as many
+// reads as the client's quotas and *credit*, the bytes that it is ready to receive, require. From 900 on, the cursor runs
+// without it.
 //
 // The *view* is this gateway's copy of the cluster's metadata. A *divergence* tells the client that its offset is no longer in
 // the log, and where it continues.
@@ -112,15 +113,19 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   /** Where the reader starts once it has a feed. Cleared when that has been resolved to an offset. */
   #start: Start | undefined;
   /**
-   * The value of `Leaders.syncMark` when `start` was set. The start may come from a leader epoch that the view did not show then.
+   * How many metadata syncs, which bring the view up to date, had begun when `#start` was set. The start may come from a leader
+   * epoch that the view did not show then. So it counts as missing from the log only once a later sync has succeeded.
    */
   #syncMark: number;
   #isResolvingStart = false;
   /**
-   * A leader epoch in whose log everything below `next` was committed. It need not be that of the last batch read: a later
-   * leader that has all those records ends this epoch at or above `next` too.
+   * Detects a truncation when the reader starts again on another feed (KIP-320). It is a leader epoch in whose log everything
+   * below `next` was committed, and may be later than that of the last batch read. Say the reader has read up to offset 100,
+   * from batches of epoch 3, under the leader of epoch 4. This is then 4. In the log of any later leader that has those
+   * records, epoch 4 ends at or above 100, so no truncation is reported.
    */
   #leaderEpoch: number | undefined;
+  // The last few leader epochs of the batches read. They locate a truncation if an unclean election has lost a whole epoch.
   #epochs: readonly ReadEpoch[] | undefined;
   /** The partition's offsets when the reader last started. */
   #startEnds: PartitionOffsets | undefined;
@@ -135,6 +140,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   /** The size that the cursor has asked to read. */
   #readSize = 0;
   sizeMin = 0;
+  // Raised by each read and by leaving a feed, so that a callback can tell that its result is no longer wanted.
   #readNumber = 0;
   #refreshes = 0;
 
@@ -225,7 +231,9 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const number = this.#readNumber;
     const checkView = this.#ports.leaders.viewCheck(this.#syncMark);
     const lookup = { routed, start, isolation: this.subscription.isolation, checkView };
-    // A copy of the high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
+    // A new subscriber must learn of every record that was acknowledged before it came. The high watermark that a follower or a
+    // feed of another node's partition knows lags behind the leader's, so the leader is asked. A reader that only resumes
+    // within the known offsets does not need that.
     const mayLag = isAtFollower(routed) || (routed.route.shard === remoteShard && this.#feed.isNative);
     const needsLeader = mayLag && !(this.subscription.isStarted && isStartWithin(start, ends));
     const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
@@ -240,7 +248,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
 
   #onStart(start: Start, { offset, divergence }: ResolvedStart, log: PartitionDescription | undefined): void {
     const ends = log ?? this.#feed.ends;
-    // The shard may be ahead of the view, and the start may then lie beyond the end of the view's epoch.
+    // The replica may already be in a later leader epoch than the view shows. The start may then lie beyond the end of the
+    // view's epoch, and would later look truncated, so the higher epoch is used.
     const current = Math.max(this.#feed.routed.route.leaderEpoch, log?.leaderEpoch ?? -1);
     // An offset that the client gave may be above this leader's high watermark, and is then not known to be in its log.
     const given = start.at === 'position' ? start.position.leaderEpoch : undefined;
@@ -325,7 +334,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const isWanted = () => number === this.#readNumber;
     const sentSize = result.ok && isWanted() ? this.#deliver(result.value) : 0;
     if (result.ok && sentSize === 0) for (const batches of result.value.pushes) batches.file?.release();
-    // Finish the scheduled read before handling a failure, so that it covers only the batches sent.
+    // The read's memory and its place in the scheduler are given back first, so that neither is held while a failure is
+    // handled.
     this.#ports.sendBudget.endRead(this.flow);
     this.#ports.sendBudget.refresh(this.flow);
     this.#ports.readScheduler.readEnded(this.flow);
@@ -347,7 +357,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     if (logStart > this.#next) this.#onBelowLogStart(logStart);
     // There are no batches between the reader's offset and the end.
     else if (last === undefined) this.#next = Math.max(this.#next, visibleEndOf(read, this.subscription.isolation)) as Offset;
-    // The batches are read again once the budget can cover them.
+    // The batches exceed what was reserved for them in the memory budget for unsent data, which has no more. They are dropped,
+    // and read again once the budget can cover them.
     else if (!this.#ports.sendBudget.tryExtendRead(this.flow, framedSize)) this.sizeMin = framedSize;
     else {
       this.#ports.countCaughtUp(size);

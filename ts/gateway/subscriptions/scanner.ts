@@ -83,8 +83,8 @@ export const bytesPerCost = 256;
 const inlineSizeMax = 256 << 10;
 /**
  * The size classes of batches that are decompressed on another thread. A gateway holds one batch of each class at a time, so
- * that a few huge batches do not delay all large ones. Produce validation allows 64 MiB, which compaction can triple by adding
- * delete horizons.
+ * that a few huge batches do not delay all large ones. Produce validation allows 64 MiB, which compaction can triple: it makes
+ * a batch's timestamps relative to its delete horizon (KIP-534), and that lengthens each record.
  */
 const pooledSizesMax = [4 << 20, 192 << 20];
 const readSize = 256 << 10;
@@ -185,6 +185,8 @@ export class Scanner {
     if (selected.value?.isUnfinished === true) return { kind: 'unfinished' };
     if (!isWanted()) return { kind: 'cancelled' };
     const read = selected.value;
+    // The index has no batches here, so the log is read. `isIsolated` means that the record at this offset is wanted and none
+    // near it, so the read asks for 1 byte, which returns one batch.
     if (read?.batches === undefined)
       return yield* this.#runOnLog(scan, step.from, read?.isIsolated ? 1 : (source.readSize ?? readSize), source, isWanted);
     const { batches, indexEnd } = read;
@@ -193,7 +195,8 @@ export class Scanner {
     const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
     if (next.kind !== 'read') return next;
     if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);
-    // The push is about full, so most of another page would be read in vain.
+    // The key index has returned a whole read of wanted batches at once. That about fills one message to the subscriber, so the
+    // scan ends here. Most of what another read returned would not be sent.
     return isFirst && batches.size >= readSize ? { kind: 'done' } : next;
   }
 
@@ -268,7 +271,10 @@ export class Scanner {
     }
   }
 
-  /** Returns what is wrong with the batch, if anything. Selected records get a new CRC, so the stored one is checked here. */
+  /**
+   * Returns what is wrong with the batch, if anything. The stored CRC is checked here, because `visit` may copy records into a
+   * new batch, whose new CRC would hide the damage.
+   */
   *#scanBatch(header: BatchHeader, batch: Buffer, options: ScanOptions, progress: Progress): Steps<string | undefined> {
     if (!hasValidCrc(batch, header, this.#records.crc32c)) return 'its CRC is wrong';
     const hasRecords = !header.isControl && header.recordsCount > 0;

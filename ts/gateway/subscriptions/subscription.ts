@@ -47,7 +47,10 @@ export interface SubscribeRequest {
   readonly isolation?: Isolation | undefined;
   /** If absent, the subscription gets all batches as they are stored. */
   readonly selection?: Selection | undefined;
-  /** Whether pushes carry the subscription id. A selection implies it. */
+  /**
+   * Whether pushes carry the subscription id. Without it, the client tells them apart by topic and partition, so a connection
+   * can subscribe to a partition only once. A `selection`, which filters or samples the records, implies it.
+   */
   readonly isTagged?: boolean;
   /** Identifies the subject of the client's token, if it has one. */
   readonly subject?: string | undefined;
@@ -125,7 +128,10 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   readonly #excluded: readonly number[] | undefined;
   // An array is enough, because there is usually one reader and lookups by partition are rare.
   #readers: Reader[] = [];
-  /** The partitions to open, until `onPartitions` lets that start. A client opens large subscriptions one at a time. */
+  /**
+   * The partitions that have no reader yet, while the subscription waits to open. `onPartitions` makes one client's
+   * subscriptions of more than 128 partitions open one at a time.
+   */
   #unopened: readonly RequestedPartition[] | undefined;
   #topicId: TopicId;
   /** The readers that the subscribe response waits for. */
@@ -274,8 +280,9 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
   }
 
   /**
-   * Some partitions still have no leader. The others start without them if that can skip no record: each must either have
-   * its offset in the request, or be one that the client would accept as added later.
+   * Some partitions still have no leader. The subscribe response must give each partition's start offset, and a guess could
+   * skip records. So it is sent now only if each waiting partition either has its offset in the request, or can be announced
+   * later as an added partition, which is read from its beginning. Otherwise the request fails.
    */
   onDeadline(): void {
     const failure = this.#leaderWait?.failure;

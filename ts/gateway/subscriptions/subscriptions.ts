@@ -70,7 +70,9 @@ export interface SubscriptionsOptions {
   readonly countScanned: (size: number) => void;
 }
 
-/** The memory that a selection adds for each partition. */
+/**
+ * The bytes that a subscription takes in addition for each partition if it has a `selection`, which filters or samples records.
+ */
 const audienceSize = 256;
 
 const moved: Failure = { error: 'not-leader' };
@@ -140,7 +142,8 @@ export class Subscriptions implements SubscriptionsPorts {
     const name = feedName(routed, isolation, isFiltered);
     const existing = this.#feeds.get(name);
     if (existing?.routed.route.handle === routed.route.handle) return existing;
-    // A remote partition gets a new handle when its leader registers again.
+    // A handle is the integer by which calls name a partition. One on another node gets a new handle when that node registers
+    // with the controller again, and a feed with the old one can no longer read.
     existing?.fail(moved);
     const feed = new (isFiltered ? FilteredFeed : Feed)(name, routed, isolation, this.feedPorts);
     this.follow(feed);
@@ -237,7 +240,10 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   readonly #subscriber: Subscriber;
   // An array is enough, because there is usually one subscription, and an idle connection should be small.
   #subscriptions = none;
-  /** The subscription ids of tables that wait for a metadata sync, with the credit that the client has sent meanwhile. */
+  /**
+   * The ids of tables that are not open yet, with the credit that the client has sent meanwhile. Their topic was unknown, and
+   * they wait for this node's metadata to be brought up to date before that is reported.
+   */
   #reserved: Map<number, { credit: number }> | undefined;
   #outlet: Outlet | undefined;
 
@@ -351,7 +357,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   onWritable(): void {
     this.#outlet?.resume();
     for (const subscription of this.#subscriptions) subscription.advance?.();
-    // This comes last, because a read can complete at once and block the connection again.
+    // The queued reads from the log resume last. One can complete at once and fill the socket's buffer again, and the
+    // subscriptions above would then get no chance to push.
     this.#all.readScheduler.resume(this.flow);
   }
 

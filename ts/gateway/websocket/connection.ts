@@ -143,7 +143,9 @@ export interface ConnectionPorts {
   readonly tables: Tables;
   readonly members: Members;
   readonly responses: ResponseBatcher;
-  /** Issues the grants and allowances of the connections that have a native socket. */
+  /**
+   * Issues what the fast path needs: *grants* to use a topic, and *allowances*, bytes of a quota that are charged in advance.
+   */
   readonly fastPath: { readonly grants: FastPathGrants; allowanceOf(connection: FastPathConnection): ReplaceAllowance };
   /** Memory for requests that wait for their quota. */
   readonly heldMessages: Semaphore;
@@ -280,11 +282,11 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     readOn?.();
   }
 
-  /** Counts a frame that no quota could delay, and closes a visitor that sends too many. */
+  /** Counts a frame that quotas never delay, such as a ping or a rejected request, and closes a visitor that sends too many. */
   onUndelayed(size: number): void {
     const messages = this.meter?.visitor?.messages;
     if (messages === undefined || messages.tryTake(1 + (size >> 10))) return;
-    // The debt keeps the visitor from logging in again at once.
+    // Logins count against the same limit, so overdrawing it keeps the visitor from logging in again at once.
     messages.charge(messages.capacity);
     this.operations.quotaEnforcer.count.rejected('request_percentage');
     this.abort(flooding);
@@ -377,7 +379,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const isAdmitted = quota.identify(this.identity.caller.principal, this.client ?? '', isOpen);
     this.onWritable();
     if (!isAdmitted) return tooManyConnections;
-    // Many pages behind one address may share a token that has no subject.
+    // A token without a subject may be shared by many pages behind one address, so its logins are not counted.
     const messagesCount = this.identity.caller.principal.subject === undefined ? 0 : messagesPerLogin;
     return quota.meter?.visitor?.messages.tryTake(messagesCount) === false ? flooding : undefined;
   }
@@ -519,8 +521,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   /**
-   * Whether a stopping node hands this client over before it ends any other work. Members of groups and queues stay, as do waiting
-   * requests, which only the drain completes.
+   * Whether a stopping node tells this client to reconnect elsewhere before it ends any other work. That applies to visitors,
+   * and to subscribers with no request in flight. Members of consumer groups and share groups (queues) always stay.
    */
   get movesEarly(): boolean {
     if (this.transport.isInProcess || this.#members !== undefined || this.#queues !== undefined) return false;
@@ -630,7 +632,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   onEvent(event: SubscriberEvent): void {
     const [{ partition, detail }, topic] = [event, this.subscriptions.nameOf(event.subscriptionId) ?? ''];
     const { name: client, visitor } = this.identity.caller.principal;
-    // A visitor must not be able to raise an alert.
+    // `onUnread` tells the operator that records were deleted unread. A visitor could fake that with an old offset.
     if (detail.kind === 'offset-out-of-range' && !visitor)
       this.operations.queueEvents.onUnread({ topic, partition, client }, detail.requested, detail.offset);
     const currentId = this.operations.routing.topic(topic)?.topicId;

@@ -95,7 +95,10 @@ export class FragmentMemory {
 
 export class MessageAssembler {
   messageSizeMax: number;
-  /** Set for a visitor, and before a login. Its incomplete message gives way to any newer one. */
+  /**
+   * Set before a login, and for a client with a limited token. Its incomplete message may then be evicted for any newer one,
+   * without the usual `slowFrameMs` of grace.
+   */
   isUntrusted = false;
   readonly #memory: FragmentMemory;
   readonly #evict: () => void;

@@ -46,7 +46,11 @@ const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>(
   'leaveGroup',
   'refreshLogin',
 ]);
-/** The fast path counts only its own requests, so a client can exceed `requestsMax` by this share. */
+/**
+ * Native code handles most produce requests by itself, on the *fast path*, and the rest reach this session, on the *slow path*.
+ * The fast path counts only its own requests against `requestsMax`. It is stopped once the session's other requests exceed this
+ * share of the limit, so a client can exceed the limit by that much.
+ */
 const uncountedShare = 1 / 8;
 const noFastPathRequests = { count: 0, size: 0, hasId: false };
 
@@ -163,7 +167,10 @@ export class Session {
     return nothing;
   }
 
-  /** Called when the login has ended, or a request has cost too much or failed with an exception. */
+  /**
+   * Called when the client's credentials have expired or were revoked, or a request has cost too much or failed with an
+   * exception.
+   */
   onAborted(failure: Failure): Verdict {
     return this.#close(failure);
   }

@@ -40,7 +40,10 @@ const messageOverhead = 256;
 /** The time for matching about a thousand small records. */
 const filteringStepMs = 0.25;
 
-/** A visitor's push has the bytes of this much time, so that little is buffered if it stops reading. */
+/**
+ * One push to a visitor has at most the bytes that its quota allows in this time, so that little is buffered if it stops
+ * reading.
+ */
 const visitorPushMs = 125;
 
 const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
@@ -70,7 +73,8 @@ interface Lane {
 
 /**
  * Applies quotas to one WebSocket connection as back-pressure. A request that is over its quota starts late, so it stays in
- * flight and fills the client's window. Subscriptions pause. The socket is still read, because pings and credit share it.
+ * flight and counts against the client's limit on requests in flight. Subscriptions pause. The socket is still read, because
+ * pings and credit share it.
  */
 export class MessageThrottle implements PushQuota {
   readonly quota: ConnectionQuota;
@@ -201,7 +205,11 @@ export class MessageThrottle implements PushQuota {
     return this.quota.prepay('consumer_byte_rate', sizeMax);
   }
 
-  /** A visitor pays for a scan only with time. At its byte rate, it might never reach the end of a busy topic. */
+  /**
+   * `scannedSize` is what a filter has read to find the `size` bytes that were sent, and a client is charged the larger. A
+   * visitor is charged only `size`, and pays for filtering with its time quota. At its low byte rate, it might otherwise never
+   * reach the end of a busy topic.
+   */
   chargeSent(size: number, scannedSize = size): void {
     const { meter } = this.quota;
     meter?.buckets.consumer_byte_rate?.charge(meter.visitor ? size : Math.max(size, scannedSize));
@@ -217,7 +225,7 @@ export class MessageThrottle implements PushQuota {
     this.#ports.onWritable();
   }
 
-  /** Changed quotas start without debt, so nothing waits any longer. */
+  /** A changed quota forgets what the client has used, so all held requests start now. */
   onQuotasChanged(): void {
     if (!this.quota.refresh()) return;
     const started = [...this.#lanes.values()].flatMap(({ starting }) => starting ?? []);

@@ -1,4 +1,5 @@
-// Following one record: its transaction, the groups that read it, and skipping it in a group that cannot process it.
+// Admin operations for tracing what has happened to one record. They find the outcome of its transaction, list the groups that
+// read its topic, and skip it for a group that cannot process it.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AdminRequest, LocatedRecord, RecordTransaction } from '@millrace/protocol/admin/generated/api';
@@ -78,6 +79,7 @@ async function firstInCompacted({ records }: AdminContext, batch: Uint8Array, fr
   const decoded = await records.decode(new Uint8Array(batch), from, { countMax: 1, sizeMax: reads.sizeMax });
   if (!decoded.ok) return decoded;
   const { json, next } = decoded.value;
+  // At most one record was decoded. If the JSON array has it, `next` is the offset after it.
   return ok(json.length > '[]'.length ? ((next - 1) as Offset) : undefined);
 }
 
@@ -102,7 +104,10 @@ async function outcomeOf(
   return start !== undefined && start <= place.offset ? ok('open') : outcomeByMarker(context, place, producerId);
 }
 
-/** Finds the outcome of a transaction that has ended behind an older one that is still open. */
+/**
+ * Finds a transaction's outcome by reading on to its marker. That is needed if it has ended, but an older open transaction
+ * keeps the last stable offset below it, so that a committed read cannot reach it.
+ */
 async function outcomeByMarker(context: AdminContext, place: Place, producerId: number): Outcome<RecordTransaction['outcome']> {
   let { offset } = place;
   for (let count = 0; count < reads.countMax; count++) {

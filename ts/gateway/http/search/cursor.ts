@@ -12,9 +12,15 @@ export interface Remainder {
   start: number;
   /** Exclusive. */
   end: number;
-  /** The merge time that the search has reached in this partition. It is `undefined` until a record has been read. */
+  /**
+   * The *merge time* that the search has reached in this partition: the largest timestamp up to its position. It is `undefined`
+   * until a record has been read.
+   */
   time: number | undefined;
-  /** The time of a jump that the partition's time index could not find. Each record's timestamp is compared with it instead. */
+  /**
+   * The time at which the client asked the search to start, if the partition's time index could not find it, because of a
+   * timestamp far in the future. Each record's timestamp is compared with it instead.
+   */
   readonly atMs?: number | undefined;
 }
 

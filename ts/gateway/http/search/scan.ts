@@ -118,7 +118,8 @@ class Scan implements QueryDecoder {
         if (header.isControl || header.baseOffset >= end) continue;
         if (header.recordsCount > 0 && header.lastOffset >= start && header.maxTimestamp >= fromMs)
           batches.push({ header, bytes, time });
-        // An aborted batch is empty here, but its timestamp counts, because it does in the time index.
+        // An aborted batch is empty here, but its timestamp still raises the merge time. The log's time index includes it too,
+        // and the two must agree.
         time = this.#later(time, header.maxTimestamp);
       }
       return { batches, intactEnd: end, endTime: time };
@@ -144,7 +145,8 @@ class Scan implements QueryDecoder {
     const { isBackward } = this.#task;
     const start = Math.max(this.#task.start, batch.header.baseOffset);
     const end = Math.min(this.#task.end, batch.header.lastOffset + 1);
-    // A batch from the key index has few records for its offsets.
+    // The number of records decides, and not the span of offsets. A batch that was built for a search by key has only the
+    // wanted records, which may be far apart.
     const length = batch.header.recordsCount > windowLength ? windowLength : end - start;
     const [low, high] = isBackward ? [Math.max(start, end - length), end] : [start, Math.min(end, start + length)];
     const found = this.#candidates(batch, low, high);
@@ -181,6 +183,7 @@ class Scan implements QueryDecoder {
     const scan = new RecordScan(header, records.value, 'validated');
     const mask = this.#query.required && this.#ports.prefilter(records.value, header.recordsCount, this.#query.required);
     const isWhole = low === header.baseOffset && high > header.lastOffset && header.maxTimestamp <= this.#task.futureMs;
+    // A `null` mask means that the prefilter has ruled out every record. Only the first is then read, for its timestamp.
     if (mask === null && isWhole && scan.next())
       return {
         candidates: [],

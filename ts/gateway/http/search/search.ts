@@ -1,4 +1,6 @@
-// One request of a search: it merges the partitions by time until its page is full or its budget is spent.
+// One request of a search through a topic's records: it merges the partitions by time until its page is full or its budget is
+// spent. A *lane* is one partition's input to that merge. A *scan* tests the batches of one read against the query, on a worker
+// thread (scan.ts). It returns *stops*, the positions at which a page can end: one before each match, and one at its end.
 //
 // Each partition stays in offset order. A record's *merge time* is the largest timestamp up to it in its partition, which never
 // decreases, even if timestamps do. The search always works on the partition whose merge time is next: it returns that
@@ -299,7 +301,9 @@ export class Search {
       lane.offsetSize = batches.length / (end - start);
       if (!this.#isBackward || end >= lane.end)
         return ok({ batches, start: Math.max(start, lane.start), end: Math.min(end, lane.end) });
-      // A read by key stops at the end of the index, and the few records after that come first.
+      // The read has not reached the lane's position, so the next starts closer. A search for given keys reads from an index of
+      // keys, which may end a few records before the log does. A backward search needs those first, so it starts where this
+      // read ended.
       lengthMax = Math.min((lane.end - offset) / 2, this.#keys === undefined ? lengthMax : lane.end - end);
     }
   }
@@ -333,7 +337,8 @@ export class Search {
   }
 
   /**
-   * Finds the largest timestamp before a backward read, in case its first records were written late. Returns -1 if they were not.
+   * Finds the merge time at the start of a backward read, which depends on earlier records that have not been read. If the read
+   * starts at timestamp 500 and an earlier record has 900, that is 900. Returns -1 if no earlier record has a larger timestamp.
    */
   async #timeBefore({ partition, time }: Lane, { batches }: Read): Outcome<number> {
     const first = BatchHeader.parse(batches);

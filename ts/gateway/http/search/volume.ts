@@ -1,5 +1,6 @@
-// Counts a topic's records by time without reading them: the time index gives the offset at which each interval begins. A record
-// therefore counts at its merge time (search.ts).
+// Counts a topic's records by time without reading them: the time index gives the offset at which each interval begins. A
+// record therefore counts at the largest timestamp up to it in its partition, which is later than its own if it was written
+// late.
 
 import { ok, type Result } from '@millrace/common/result';
 import type { TopicVolume } from '@millrace/protocol/admin/generated/api';

@@ -81,7 +81,7 @@ export const produceHandler = apiHandler(produce, function* (context, request, r
     // Clients trigger auto-creation through Metadata. A produce must not recreate a deleted topic.
     createsTopics: false,
     transaction: transactionalId === null ? undefined : { transactionalId, transactionVersion },
-    // Each connection has its own guard.
+    // Any object that identifies the connection will do here, and each connection has its own guard.
     connection: context.sequenceGuard,
     furtherRecordsMax: version >= recordErrorsFrom ? furtherRecordsMax : 0,
     entries: plan.entries,
@@ -225,7 +225,10 @@ function guarded(guard: ProducerSequenceGuard | undefined, topic: NamedTopic | u
   return failed(guard.reported(guardKey(topic, index), result.error));
 }
 
-/** Replaces the errors of a verification that the client's version does not know. */
+/**
+ * Verifying a transactional batch with its coordinator (KIP-890) can give errors that older versions do not know. This replaces
+ * them.
+ */
 function forVersion(result: ProduceResult | undefined, version: number): ProduceResult | undefined {
   if (result?.ok !== false) return result;
   const { error } = result.error;

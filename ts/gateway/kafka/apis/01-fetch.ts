@@ -57,6 +57,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
       return;
     }
+    // The client is over its quota, so it gets an empty response.
     if (quotaSizeMax === 0) {
       respond({ sessionId: isIncremental ? request.sessionId : 0, responses: [] });
       return;
@@ -105,6 +106,8 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
   });
 });
 
+// Tells the operator when records were deleted before a consumer had read them. Visitors, the holders of limited tokens, are
+// not trusted to cause that report.
 function countUnread({ operations, access }: RequestContext, entries: readonly FetchEntry[], results: FetchResult['results']) {
   for (const [index, { routed, offset }] of entries.entries()) {
     const result = results[index];
@@ -206,7 +209,7 @@ function* planOf(context: RequestContext, topics: readonly TopicRequest[], versi
     if (routed === undefined) return { code: 0, preferredReplica };
     if (version < zstdSince && isZstd(routing.view, name)) return { code: zstdUnsupported };
     if (fetchOffset < 0) return { code: kafkaErrors.OFFSET_OUT_OF_RANGE.code };
-    // Before a redirect, the read only checks the offset.
+    // If the consumer will be redirected to a follower, the read only checks that its offset is valid, so 1 byte is enough.
     const sizeMax = preferredReplica === undefined ? Math.max(partitionMaxBytes, 1) : 1;
     entries.push({ routed, offset: fetchOffset as Offset, sizeMax, lastEpoch: lastFetchedEpoch });
     return { entry: entries.length - 1, preferredReplica };

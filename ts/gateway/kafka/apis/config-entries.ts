@@ -60,7 +60,9 @@ export function topicEntries(
       const given = (defaults[key]?.given ?? []).map(synonymOf);
       const inheritedSynonyms =
         isStored && synonym !== undefined ? [...given, { name: synonym, value: fallback, source: source.default }] : [];
-      // `kafka-topics --under-min-isr-partitions` does not apply the cap itself, and would list every unreplicated partition.
+      // The default of `min.insync.replicas` is reported as at most the number of replicas. `kafka-topics
+      // --under-min-isr-partitions` compares the ISR with the reported value, and would otherwise list every unreplicated
+      // partition.
       const isCapped = name === 'min.insync.replicas' && from === 'default' && Number(value) > replicasCount;
       return {
         name,

@@ -25,7 +25,9 @@ export interface RequestContext {
   readonly identity: Identity;
   /** Authorizes this request. access-rules.ts says what has been checked before the handler starts. */
   readonly access: Access;
-  /** This connection's grants on the fast path. */
+  /**
+   * The topics on which native code may serve this connection's Produce and Fetch requests without asking for authorization.
+   */
   readonly grants: ConnectionGrants;
   /** This connection's quotas. If absent, it has none. Handlers that return records must charge them. */
   readonly throttle?: KafkaThrottle | undefined;

@@ -25,8 +25,9 @@ export function mayHaveSuccessor(routed: RoutedPartition): boolean {
 }
 
 /**
- * Syncs the view, and calls back with a function that says whether this node is known to have still led a partition. This must
- * precede every response that makes a consumer reset its position, because a leader may have been deposed without knowing it.
+ * Brings this node's *view* of the cluster's metadata up to date, and calls back with a function that says whether this node is
+ * known to have still led a partition. This must precede every response that makes a consumer reset its position, because a
+ * leader may have been deposed without knowing it.
  */
 export function confirmLeadership(leaders: Leaders, done: (isConfirmed: (routed: RoutedPartition) => boolean) => void): void {
   leaders.syncView(inRequest((isSynced) => done((routed) => isSynced && leaders.isCurrent(routed))));

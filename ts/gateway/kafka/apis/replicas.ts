@@ -35,7 +35,10 @@ export const alterReplicaLogDirsHandler = apiHandler(alterReplicaLogDirs, functi
   const known = view.nodes.find((node) => node.nodeId === nodeId);
   // A replica has at most one entry, so the size of the command does not depend on what a client repeats.
   const moves = new Map<PartitionRoute, DriveMove>();
-  /** Returns `undefined` if the controller decides. */
+  /**
+   * Returns the replica's error code, or adds it to `moves` and returns `undefined`. The controller's response then gives the
+   * code.
+   */
   const errorOf = (path: string, topic: string, partition: number) => {
     const drive = drives.find((each) => each.path === path);
     const route = routeIn(view, topic, partition);
@@ -70,8 +73,9 @@ export const alterReplicaLogDirsHandler = apiHandler(alterReplicaLogDirs, functi
 type RequestedTopics = Decoded<typeof describeLogDirs.request.fields>['topics'];
 
 /**
- * Lists each drive. Requested partitions that are on none are omitted, because the request does not name a directory to report an
- * error under. A move copies files and not records, so its future replica has no size and lags by the whole log until it is done.
+ * Lists each drive. Requested partitions that are on none are omitted, because the request does not name a directory to report
+ * an error under. A replica that is moving to another drive is also listed there, as Kafka's *future replica*. A move copies
+ * files and not records, so that entry has no size, and lags by the whole log until the move is done.
  */
 export const describeLogDirsHandler = apiHandler(
   describeLogDirs,

@@ -146,7 +146,10 @@ function acknowledgeAndFetch(
   return stopWaiting;
 }
 
-/** Fetches the partitions that the client may read. A denial ends the wait, also one that begins during it. */
+/**
+ * Fetches the partitions that the client may read. It does not wait for records if a partition is denied, and stops waiting if
+ * an ACL change denies one.
+ */
 function fetchAllowed(
   context: RequestContext,
   request: ShareFetchRequest,
@@ -206,7 +209,8 @@ export const shareAcknowledgeHandler = apiHandler(shareAcknowledge, (context, re
       else finish();
     });
   };
-  // The session's epochs follow the order of the requests, and a ShareFetch request waits for its turn.
+  // Each request must carry the session's next epoch. A ShareFetch starts only once the connection's earlier responses are
+  // sent, so this request must wait likewise, or it could overtake one and be rejected.
   context.runInOrder(() => {
     start();
     return () => undefined;

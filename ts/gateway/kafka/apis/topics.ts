@@ -154,7 +154,10 @@ function deletionKey({ name, topicId }: TopicToDelete): string {
   return name === null ? `id ${topicId}` : `name ${name}`;
 }
 
-/** Whatever allows deleting every topic also reveals them. */
+/**
+ * The action of learning that a topic exists. It is Describe on the topic, or else `deleteTopic`'s alternative, the permission
+ * on the cluster that allows deleting every topic.
+ */
 function seeTopic(name: string): Action {
   return { ...actions.deleteTopic(name), ...actions.describeTopic(name) };
 }
@@ -168,7 +171,7 @@ async function deleteOne(
     return rejected('INVALID_REQUEST', 'You may not specify both topic name and topic id.');
   if (name === null && topicId === noTopicId) return rejected('INVALID_REQUEST', 'Neither topic name nor id were specified.');
   if (resolvedName === null) return outcomeOf({ error: 'stale-topic-id' });
-  // A request by ID says nothing about whether a name exists.
+  // A request by name must not reveal whether that topic exists to a client that may not see it. One by ID cannot.
   const hidden = name === null ? undefined : access.check(seeTopic(name));
   if (hidden !== undefined) return outcomeOf(hidden);
   // As in Kafka, a client that may describe a missing topic learns that it is missing.

@@ -140,7 +140,10 @@ type Marker = Decoded<typeof writeTxnMarkers.request.fields>['markers'][number];
 type MarkerResponse = Encodable<typeof writeTxnMarkers.response.fields>['markers'][number];
 type PartitionResponse = MarkerResponse['topics'][number]['partitions'][number];
 
-/** Serves only the abort that `kafka-transactions.sh abort` sends. Coordinators write their markers through the peer port. */
+/**
+ * Serves only the abort that `kafka-transactions.sh abort` sends. Unlike in Kafka, coordinators do not use this API: their
+ * markers take the nodes' own protocol.
+ */
 export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, (context, { markers }, respond) => {
   mapBounded<Marker, MarkerResponse>(
     markers,
@@ -169,6 +172,7 @@ function abort(
   done: (code: number) => void,
 ): void {
   const found = findLed(routing, target.topic, target.partition);
+  // A true `transactionResult` asks for a commit marker, which no client may write.
   if (marker.transactionResult) done(kafkaErrors.CLUSTER_AUTHORIZATION_FAILED.code);
   else if (!found.ok) done(found.error);
   else {

@@ -20,7 +20,9 @@ export const ping: MessageHandler<'ping'> = (context, requestId) => {
 
 export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {
   const failure = await context.identity.refresh(token);
-  // The old token's producer IDs must end now, and not at a reconnect, when the fate of the batches in flight is unknown.
+  // A producer ID may be tied to the old token. Revoking the grants, which let native code accept this connection's batches,
+  // makes it fail now. Otherwise it would fail at a reconnect, when the client cannot know whether its batches in flight were
+  // stored.
   if (context.identity.caller.principal.tokenId !== undefined) context.grants.revoke();
   if (failure === undefined) context.respond(requestId, { refreshLogin: { identity: context.identity.description } });
   else context.fail(requestId, failure);

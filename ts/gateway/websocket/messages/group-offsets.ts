@@ -47,7 +47,8 @@ export const fetchOffsets: MessageHandler<'fetchOffsets'> = (context, requestId,
     const offsets = [];
     for (const { topic, partition, offset, leaderEpoch } of ofVisibleTopics(access, result.value)) {
       const topicId = routing.topic(topic)?.topicId;
-      // This node's metadata may be behind the coordinator's. Without the offset, the consumer would start over.
+      // This node's metadata may be behind the coordinator's. The request then fails instead of leaving the offset out, which
+      // would make the consumer start over.
       if (topicId === undefined) return context.fail(requestId, { error: 'unknown-topic' });
       offsets.push({ topic, partition, position: { topicId: topicIdBytes(topicId), offset, leaderEpoch } });
     }

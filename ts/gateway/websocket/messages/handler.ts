@@ -53,7 +53,7 @@ export interface MessageContext {
   readonly queues: ConnectionQueues;
   /** The client's name from Hello. */
   readonly client: string | undefined;
-  /** See `Limits` in the protocol. */
+  /** Tells a client with a limited token to ping and reconnect more slowly, or 0. See `Limits` in the protocol. */
   readonly paceMs: number;
   readonly transport: ClientTransport;
   readonly identity: ConnectionIdentity;

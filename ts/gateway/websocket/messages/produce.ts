@@ -51,8 +51,8 @@ export const produce: MessageHandler<'produce'> = function* (context, requestId,
 };
 
 /**
- * Returns the allowed entries and the denial of each entry, checking each topic once. Later writes to the allowed topics may take
- * the fast path.
+ * Returns the allowed entries and the denial of each entry, checking each topic once. `grants.offer` lets the fast path take
+ * this connection's later writes to the allowed topics.
  */
 function authorize(
   { operations, grants }: MessageContext,

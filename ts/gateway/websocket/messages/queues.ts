@@ -109,7 +109,8 @@ export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, reques
   const keyOf = (each: KeepAlive) => `${partitionKeyOf(each)} ${each.memberId}`;
   for (const [index, each] of partitions.entries()) {
     const topicId = topicIdOf(each.topicId);
-    // A decoded message inherits the fields that are 0, so they would be missing from the JSON for another node.
+    // The fields are copied, because a decoded message inherits those that are 0 from its prototype. `JSON.stringify` would
+    // leave them out of the call to a leader on another node.
     const ranges = each.ranges.map(({ first, last, deliveryCount }) => ({ first, last, deliveryCount }) as DeliveredRange);
     if (rejectsMember(context, requestId, { groupId, memberId: each.memberId })) return;
     const request = topicId && { groupId, memberId: each.memberId, topicId, partition: each.partition, sessionTimeoutMs, ranges };

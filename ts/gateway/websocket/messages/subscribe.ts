@@ -126,7 +126,8 @@ export const openTable: MessageHandler<'openTable'> = (context, requestId, body,
   if (failure?.error !== 'unknown-topic') return respond(failure);
   const rejection = subscriptions.checkId(id);
   if (rejection !== undefined) return respond(rejection);
-  // A table that gets this error ends for good, so the node first makes sure that its metadata is current.
+  // A client gives a table up for good after `unknown-topic`, and the topic may have just been created. So the node brings its
+  // metadata up to date and tries again. Meanwhile the id stays reserved, and collects the credit that the client sends.
   const releaseId = subscriptions.reserveId(id);
   operations.leaders.readCurrent(
     () => {

@@ -22,7 +22,7 @@ const evicted = 'anonymous clients and visitors have too many HTTP connections, 
 
 interface Pair {
   readonly client: Duplex;
-  /** Absent while the connection waits for its turn. */
+  /** Absent while the connection is deferred by `connectsPerIterationMax`. */
   server?: Socket;
   /** Bytes transferred as of the last sweep. `sinceMs` is when that count last changed. */
   transferred: number;
@@ -61,7 +61,9 @@ export class Relay {
     this.#ports = ports;
     this.#poolOf = poolsByListener((listener) => {
       const limiter = ports.addresses.limiterOf(listener);
-      // Every connection to a secured node starts as an untrusted client's, so untrusted clients keep a quarter.
+      // The pool counts connections, separately for users and for *untrusted* clients: anonymous ones, and holders of limited
+      // tokens. On a secured node every connection is untrusted until a request shows its user. Users may therefore take only
+      // three quarters, or no new one could connect.
       return {
         usersSizeMax: () => limiter.httpMax() * (ports.isSecured ? 3 / 4 : 1),
         untrustedSizeMax: (usersSize) => Math.max(limiter.httpMax() - usersSize, limiter.httpMax() / 4),
@@ -96,7 +98,8 @@ export class Relay {
     const onSender = ({ host }: ClientTransport, isUser: boolean) => {
       if (client.destroyed) return;
       const pool = this.#poolOf(transport);
-      // A proxy's connection has another sender for each request. A user's that does not fit stays among the untrusted clients'.
+      // This runs for each request, because a reverse proxy sends those of many clients on one connection. If there is no room
+      // among the users, the connection goes on counting as untrusted.
       if (isUser) pool.reserveForUser(holder, host, 1);
       else pool.reserveForUntrusted(holder, host, 1);
     };
@@ -177,7 +180,7 @@ export class Relay {
   /** Called periodically. Closes connections without traffic, using the shorter timeout once the server has closed its side. */
   sweep(nowMs: number): void {
     const { idleMsMax, lingerMsMax } = this.#ports;
-    // The pool shrinks as clients log in.
+    // The limit on HTTP connections falls as other clients log in, so the pool may have to evict some.
     this.#poolOf({}).makeRoom(0);
     for (const pair of this.#pairs) {
       const { client, server, transferred, sinceMs = nowMs } = pair;

@@ -50,7 +50,7 @@ export interface NativeWebSocketServerOptions extends WebSocketSockets {
   readonly oversizeMemoryMax: number;
   /** Counts a batch that the fast path rejected. */
   readonly countRejected: (error: ErrorName) => void;
-  /** Called when the fast path's cursors may have events. */
+  /** Called when the native code that pushes records to subscribers may have events for TypeScript. */
   readonly onCursorEvents: () => void;
   readonly clock: Clock;
   readonly log: DebugLog;
@@ -64,8 +64,10 @@ const lingerMsMax = 5_000;
 const sweepsMax = 5;
 
 /**
- * The WebSocket server on native sockets. Messages are decoded in their receive buffers and sent from where they are
- * stored, including ring memory. Other HTTP connections are relayed to the backend HTTP server.
+ * The WebSocket server on native sockets. Messages are decoded in their receive buffers. They are sent without a copy, even
+ * from the memory that this thread shares with storage. A connection that does not ask for a WebSocket upgrade is relayed to
+ * the node's own HTTP server, on a Unix socket. Native code handles some messages, such as most produce requests, by itself:
+ * that is the *fast path*. A *visitor* is the holder of a limited token, typically a web page.
  *
  * Each tick of the thread starts with `receive`. Sends do not wait for the end of the tick.
  *
@@ -311,7 +313,8 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#sockets.set(number, socket);
     this.#sender.send(number, [Buffer.from(response)]);
     if (hello === undefined) return false;
-    // Hello is a copy, so it holds no receive memory while it waits for its turn.
+    // The upgrade request has carried the protocol's first message, Hello. That is a copy, so the receive buffer is released
+    // now, and is not held while the message waits to be handled.
     buffer.release();
     events.onMessage(hello, true, { ...buffer, release: noop });
     return true;
@@ -347,7 +350,8 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     const hasMore = bufferedSize > socket.bufferedSize();
     this.#guard(() => {
       socket.onBuffered(bufferedSize);
-      // A backlog that grows from fast-path responses is not progress, and the connection may be closed for it.
+      // This event also reports a buffer that has grown, because native code has added responses. That does not show that the
+      // client is reading, and the connection is closed if too much is unread.
       if (hasMore) socket.events?.onFastPathBacklog();
       else socket.events?.onDrain();
     });

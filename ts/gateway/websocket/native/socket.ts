@@ -32,7 +32,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   /** `undefined` once either side has closed the connection. */
   events: SocketEvents | undefined;
   #bufferedSize = 0;
-  /** The file region being sent, under a lease. */
+  /** The byte range of a segment that is being sent with `sendfile`. It keeps the file open until it is released. */
   #file: FilePart | undefined;
 
   /** The latest unanswered ping. RFC 6455 (section 5.5.3) allows earlier ones to be skipped. */
@@ -49,7 +49,10 @@ export class NativeSocket implements Socket, ConnectionFastPath {
    */
   bufferedTick = -1;
 
-  /** The slow path's state as the session reported it, and as last sent to native code. */
+  /**
+   * Native code handles some messages by itself, on the *fast path*, and must not overtake those that TypeScript is handling,
+   * on the *slow path*. These are the slow path's current state, and the one that native code was last told.
+   */
   #slowPathState: SlowPathState = 'busy';
   #reportedState: SlowPathState = 'busy';
 
@@ -194,7 +197,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   close(code: number, reason: string): void {
     if (this.events === undefined) return;
-    // From now on, buffered data is charged to the closing budget instead of the send budget.
+    // The memory budget for open connections' unsent data stops counting this one now, so the closing budget takes over.
     if (!this.#closingBudget.tryReserve(this.#bufferedSize)) {
       this.terminate();
       return;
