@@ -1,4 +1,5 @@
-// What creating, verifying, pruning and restoring a backup have in common.
+// What creating, verifying, pruning and restoring a backup have in common. Each such operation is a *job*, and its functions pass
+// around one `Job`, with the bucket (`store`), the encryption keys, the signal that cancels it, and its progress.
 
 import type { ObjectStore } from '@millrace/common/s3/client';
 import type { S3Address } from '@millrace/common/s3/settings';

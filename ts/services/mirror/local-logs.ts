@@ -1,4 +1,5 @@
-// Operations on the partitions of this cluster.
+// Reads the offsets of a mirror's partitions in this cluster, as opposed to the cluster that it copies, and aborts their open
+// transactions. Such a transaction was copied without its marker, and would block `read_committed` consumers if that never came.
 
 import type { Admin } from '@millrace/client';
 import { concatBytes } from '@millrace/common/bytes';
@@ -17,7 +18,7 @@ export async function localOffset(admin: Admin, { topic, partition }: TopicParti
   return found.offset;
 }
 
-/** High watermarks by `keyOf`. Partitions whose leader does not respond are omitted. */
+/** High watermarks by `partitionKey`. Partitions whose leader does not respond are omitted. */
 export async function localEnds(admin: Admin, copies: readonly TopicCopy[]): Promise<ReadonlyMap<string, number>> {
   const ends = new Map<string, number>();
   const lookUp = async ({ topic }: TopicCopy) => {

@@ -1,5 +1,9 @@
-// The mirror service. Every node follows the definitions in `__mirrors`, copies the partitions that it leads, and serves any
-// request.
+// The entry point of the mirror service, which copies topics from other Kafka clusters (*sources*) into this one. It runs on a
+// worker thread of every node, and implements the admin API's requests to create, list and change mirrors.
+//
+// The mirrors' definitions are in the internal topic `__mirrors` (store.ts). Every node follows that topic, and has a runner
+// (runner.ts) for each mirror, which copies the partitions that the node leads. A *promoted* mirror has been ended to make its
+// topics writable, and needs no runner.
 
 import { randomUUID } from 'node:crypto';
 import { errorForName } from '@millrace/client/internal/core/errors';

@@ -37,13 +37,16 @@ export interface Definition extends NewMirror {
   readonly sourceClusterId: string;
   readonly createdMs: number;
   readonly state: MirrorState;
-  /** The obstacles that do not hold up the current promotion. */
+  /**
+   * A promotion waits until moving the clients here is safe. These are the reasons against it that the operator has chosen to
+   * ignore.
+   */
   readonly ignore?: readonly IgnorableReason[] | undefined;
 }
 
 /** Ties a source topic to a local one. It outlives its mirror, so that a later mirror of the same source continues the copy. */
 export interface TopicCopy {
-  /** Changes when copying starts over. */
+  /** A new ID is chosen when the topic is copied from scratch, so that the old `PartitionState` entries no longer apply. */
   readonly id: string;
   readonly mirrorId: string;
   readonly mode: MirrorMode;
@@ -61,13 +64,17 @@ export interface TopicCopy {
 }
 
 export interface PartitionState {
+  /** Set if an error that retrying cannot fix has stopped the partition until an operator acts. */
   readonly stop?: Stop | undefined;
   readonly warning?: string | undefined;
   /** Where an operator has moved the position to. `count` tells the positions from before and after that apart. */
   readonly restart?: { readonly count: number; readonly offset: number };
   /** A time at which the copy of a compacted partition had no lag. */
   readonly caughtUpMs?: number;
-  /** The source's leader epoch of a link's last batch, provided that the copy has reached `offset`. */
+  /**
+   * The source's leader epoch of a link's last batch. It is stored before that batch is, so it counts only once the local log has
+   * reached `offset`.
+   */
   readonly sourceEpoch?: { readonly leaderEpoch: number; readonly offset: number } | undefined;
 }
 
@@ -87,7 +94,10 @@ export interface SourceActivity {
   readonly writtenTopics: readonly string[];
 }
 
-/** An ACL, a quota or a registry config that a mirror has written. Like a copy, it outlives its mirror, but not a promotion. */
+/**
+ * An ACL, a quota or a schema registry config that a mirror has written. Like a `TopicCopy`, it is kept when its mirror is
+ * deleted. A promotion deletes it, so that the setting no longer follows the source.
+ */
 export interface CopiedSetting {
   readonly sourceClusterId: string;
   readonly kind: 'acls' | 'quotas' | 'schemas';

@@ -1,5 +1,9 @@
-// A soft delete hides a version, and its ID still resolves. A permanent delete must follow a soft one. Neither may leave a
-// reference dangling, so every schema that can be fetched can also be parsed.
+// Decides what the schema registry writes to delete a version or a whole subject. The functions only return the changes, which
+// registry.ts stores in one atomic update.
+//
+// As in Confluent's registry, a *soft* delete hides a version, but its schema ID still resolves. A version that is not deleted is
+// *live*. A *permanent* delete must follow a soft one. Neither may remove a version that another schema references, so every
+// schema that can be fetched can also be parsed.
 
 import type { VersionKey } from '../../model/schema-registry.js';
 import { RegistryError } from './errors.js';
@@ -32,6 +36,8 @@ export function deleteSubject(
   if (!isPermanent && live.length === 0) throw new RegistryError('subjectSoftDeleted', softDeleted(`Subject '${subject}'`));
   const remaining = isPermanent ? all : live;
   const next = remaining.slice(-versionsPerUpdateMax);
+  // The first check fails before anything is deleted if the subject cannot be deleted whole. The second makes sure that this step
+  // alone leaves no reference dangling.
   for (const versions of [remaining, next]) checkUnreferenced(state, versions, isPermanent);
   const result = { versions: next.map(({ version }) => version), isDone: next.length === remaining.length };
   return { changes: deletionOf(state, subject, next, isPermanent), result };

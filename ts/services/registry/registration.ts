@@ -1,5 +1,9 @@
-// Decides what a registration writes. The schema, its version and the last ID are in one update, and the updates of all nodes are
-// serial, so no two schemas get the same ID.
+// Decides what the schema registry writes when a client registers a schema under a subject (registrar.ts). The `Candidate` is
+// that schema, already parsed and hashed. Normally the registry assigns the ID. In IMPORT mode, which serves to copy another
+// registry, the request brings it in `imported`.
+//
+// The schema, its version and the highest ID so far are written in one atomic update, and the updates of all nodes are serial, so
+// no two schemas get the same ID.
 
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';

@@ -61,7 +61,10 @@ class Requests {
     return this.state;
   }
 
-  /** Clients take an unknown ID as final, so this also rules out that the node has yet to learn of the topic. */
+  /**
+   * Catches up with the log, unless a lookup has already found its schema. Clients do not retry after "unknown ID", so that
+   * answer must be right. `ensureTopic` therefore first rules out that the topic exists and this node has not heard of it yet.
+   */
   async catchUpUnless(isFound: boolean): Promise<void> {
     if (isFound && this.#isLoaded) return;
     await this.log.ensureTopic();

@@ -1,4 +1,7 @@
-// The config and the mode, of the registry and of single subjects.
+// Reads and changes the schema registry's two kinds of settings, as Confluent's API defines them. The *config* has the
+// compatibility level, and the *mode* says whether schemas may be registered, imported or only read. A setting's *scope* is a
+// subject, or '' for the whole registry, which is the default for all subjects. Functions that return an `Update` change nothing
+// themselves: registry.ts stores their changes.
 
 import type { RegistryConfig, RegistryMode, SettingScope } from '../../model/schema-registry.js';
 import { RegistryError } from './errors.js';
@@ -52,7 +55,10 @@ export function setMode(state: RegistryState, scope: SettingScope, mode: Registr
   return storing(state, scope, put({ kind: 'mode', scope, mode }));
 }
 
-/** A full registry still takes the settings of what exists, because deleting it may need another mode. */
+/**
+ * Only a setting for a subject without versions counts against the registry's size limit. To make room in a full registry, an
+ * operator may first have to change the mode of a subject or of the whole registry.
+ */
 function storing(state: RegistryState, scope: SettingScope, change: Change): Update<void> {
   checkSubjectName(scope);
   if (scope !== globalScope && state.versions(scope, 'all').length === 0) checkCapacity(state, [change]);

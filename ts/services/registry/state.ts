@@ -1,3 +1,7 @@
+// A node's copy in memory of the schema registry's topic, __schemas, with indexes for the lookups that requests need. A *subject*
+// has numbered *versions*, and each version names a *schema* by its ID. Several versions can share one schema. A soft-deleted
+// version stays here with `deleted` set, and `Visibility` says whether a query includes those.
+
 import { appendTo } from '@millrace/common/collections';
 import type {
   RegistryConfig,

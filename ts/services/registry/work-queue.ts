@@ -1,3 +1,7 @@
+// Keeps one client's expensive schemas from blocking the schema registry, which has a single thread. A request that parses or
+// compares schemas is split into *jobs*, such as one comparison with one earlier version. Each job runs synchronously, and has a
+// `SchemaBudget` that counts its work in *steps* (about one for each character) and throws beyond `stepsMax`.
+
 import { setImmediate } from 'node:timers/promises';
 import { addToCount } from '@millrace/common/collections';
 import { invalidSchema, SchemaBudget, stepsMax } from '@millrace/protocol/schemas/source';
@@ -7,7 +11,7 @@ import { RegistryError } from './errors.js';
 /** Runs one piece of a request's work when it is the client's turn. */
 export type RunJob = <T>(job: (budget: SchemaBudget) => T) => Promise<T>;
 
-/** A transitive check has one job for each version and direction. */
+/** The limit for all jobs of one request. A transitive compatibility check has a job for each earlier version and direction. */
 const stepsPerRequestMax = 40 * stepsMax;
 /** Small requests count as this large, so the limits below also allow at most 256 requests for each client and 768 in all. */
 const requestSizeMin = 64 << 10;

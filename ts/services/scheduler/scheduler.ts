@@ -46,7 +46,10 @@ interface Request {
   readonly size: number;
   /** The key of its `request` row. */
   readonly key: string | undefined;
-  /** Gets `undefined` if the client has since sent a later request. */
+  /**
+   * Resolves the caller's promise. It gets `undefined` if the request is a late copy, and a later one of its client has been
+   * applied.
+   */
   respond(changed: ScheduleChanged | undefined): void;
 }
 

@@ -110,8 +110,8 @@ export class Timers {
     const until = ((from >> bits) + 1n) << bits;
     const { timers, seen } = await read(from, until);
     if (seen.length >= rangeRecordsMax) {
-      // Choose a range that ends at or below the 129th lowest position that was seen, by the highest bit in which that differs
-      // from `from`.
+      // The range was too full. The next read must end at or below the 129th lowest position that was seen, `low`. If the highest
+      // bit in which `low` differs from `from` is bit n, the next multiple of 2^n after `from` is such an end.
       const low = seen.toSorted(compare)[rangeRecordsMax / 16] as Position;
       this.#bits = (from ^ low).toString(2).length - 1;
       return;

@@ -43,6 +43,7 @@ export interface SendingRow {
 
 /** If a repeating job's first time is further in the past than this, that run is skipped, and it starts with its next repeat. */
 const lateMsMax = 60_000;
+/** A repeating job that may not run, and for which there is no room among the paused ones, skips its runs for this long. */
 const postponedMs = 600_000;
 /** The most jobs, and bytes, that one claim takes. */
 const claim = { countMax: 500, sizeMax: 512 << 10 };

@@ -54,7 +54,8 @@ export class BackupCatalog {
     const { head, segments } = this.#ports.catalog.logOf(name);
     const route = this.#cluster.view.topicById(name.topicId)?.partitions[name.partition];
     if (head === undefined || route === undefined) return undefined;
-    // Only the takeover finds out whether the new leader's log continues the segments.
+    // The partition has a new leader, which has not taken over the remote log yet. Only then does it compare its own log with
+    // these segments, so after an unclean election they might still be cut off.
     if (head.leaderEpoch < route.leaderEpoch)
       throw errorForName('leader-not-available', `the leader of ${logKeyOf(name)} has not taken over its remote log yet`);
     const listed = segments.filter(({ base, end }) => end > head.start && base < until);
@@ -69,7 +70,10 @@ export class BackupCatalog {
     return write(this.#ports.topic, () => (this.#hasSegmentAt(name, base) ? [] : [[key, { kind: 'uploading' }]]));
   }
 
-  /** Does nothing if a concurrent attempt was faster. The first takeover then discards the upload. */
+  /**
+   * Marks a restored segment as stored, unless a concurrent attempt at the restore has stored the same offsets. The entry then
+   * stays `uploading`, and is discarded when a leader first takes over the remote log.
+   */
   async finishImport(name: PartitionName, key: string, segment: StoredSegment): Promise<void> {
     const { catalog, topic } = this.#ports;
     const isWanted = () => catalog.logOf(name).uploads.has(key) && !this.#hasSegmentAt(name, segment.base);

@@ -1,4 +1,11 @@
-// The contents of `__remote_segments`. A segment's key is also the folder of its objects in the bucket.
+// The *catalog* says which segments tiered storage has in its bucket. It is stored in the compacted topic `__remote_segments`,
+// and this file defines its entries and indexes them in memory. rules.ts decides the changes.
+//
+// A partition's segments in the bucket are its *remote log*. Each has an entry, and is stored as *chunks* of about 8 MiB with an
+// index. One more entry, the *head*, describes the remote log as a whole. A `discarded` segment is no longer needed, and its
+// entry stays until collector.ts has deleted its objects.
+//
+// These are the keys and the entries' states. A segment's key is also the folder of its objects in the bucket.
 //
 //   TOPIC_ID/PARTITION                            head
 //   TOPIC_ID/PARTITION/BASE-LEADER_EPOCH-RANDOM   uploading ──► stored ──► discarded ──► (deleted)

@@ -1,3 +1,6 @@
+// Part of tiered storage. The *catalog* (catalog.ts) lists the segments in the bucket. It marks one as *discarded* when retention
+// has passed it, its topic is deleted, or its upload was given up. A backup that still refers to it *holds* it (holds.ts).
+//
 // Deletes the objects of discarded segments. A *sweep* lists a segment's folder and deletes everything in it.
 //
 // One sweep is not enough. Say a leader is killed with a PUT in flight, and its successor discards the upload. The PUT can create
@@ -26,8 +29,8 @@ type Discarded = readonly [key: string, segment: DiscardedSegment];
 export class Collector {
   readonly #ports: TierPorts;
   /**
-   * When this node's first and last successful sweeps began, in monotonic time, which a wrong clock cannot move. A segment that is
-   * discarded again has a new entry, and so starts over.
+   * When this node's first and last successful sweeps began, in monotonic time, which a wrong clock cannot move. A segment that
+   * is discarded again has a new entry, and so starts over.
    */
   readonly #sweeps = new WeakMap<DiscardedSegment, { readonly firstMs: number; readonly lastMs: number }>();
   readonly #holds = new Holds();

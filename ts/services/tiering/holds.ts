@@ -1,4 +1,7 @@
-// A hold keeps the objects of segments that a backup refers to, after retention or a deletion has discarded those segments.
+// A backup does not copy the segments that tiered storage has in its bucket (the *tier bucket*), but refers to them. The
+// *catalog* lists those segments. One that it marks as *discarded* is deleted from the bucket by the *collector* (collector.ts).
+//
+// A *hold* keeps the objects of the segments that a backup refers to, even after retention or a deletion has discarded them.
 //
 //   holds/BACKUP_ID   in the tier bucket. It is written once, and deleted when its backup is pruned.
 //
@@ -12,7 +15,7 @@ import { isMissingObject, S3Error } from '@millrace/common/s3/errors';
 export interface Hold {
   /** The location of the backup. Pruning a copy of the backup at another location does not release the hold. */
   readonly backupUrl: string;
-  /** By log key, the offsets in which the held segments begin. `until` is exclusive. */
+  /** For each partition, as TOPIC_ID/PARTITION: the range in which the held segments' base offsets lie. `until` is exclusive. */
   readonly ranges: Readonly<Record<string, readonly [from: number, until: number]>>;
 }
 

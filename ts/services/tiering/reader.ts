@@ -1,4 +1,6 @@
-// Serves reads of offsets that are only in the bucket.
+// Serves reads of offsets that tiered storage has moved to its bucket, and that are no longer on disk. The *catalog* (catalog.ts)
+// lists a partition's segments there, and its *head* entry says which offsets they cover. A segment is stored as *chunks* of
+// about 8 MiB of batches, and an *index* that lists them. Both are downloaded whole, and cached.
 //
 // A read never waits for a download, because its caller holds memory that reads of local records need too. If its chunk is not
 // cached, the read starts the download and fails with `remote-read-pending`, and the caller repeats it. The chunks that follow
@@ -20,7 +22,10 @@ import { chunkKeyOf, type IndexedChunk, readIndex } from './segment-index.js';
 const indexCacheSize = 16 * 2 ** 20;
 /** A reader has up to this many chunks downloaded ahead of it, or a quarter of the cache if that is less. */
 const readAheadChunksMax = 6;
-/** A full chunk exceeds its target by less than one read of the upload, unless it ends with a larger batch. */
+/**
+ * The size of the reusable download buffers. An upload closes a chunk after the read that brings it to `chunkSizeTarget`, so a
+ * full chunk is a little larger than that. One that is larger still, because of a big batch, gets a buffer of its own.
+ */
 const bufferSize = chunkSizeTarget + 2 ** 20;
 const spareBuffersMax = 2;
 
@@ -65,6 +70,7 @@ export class RemoteReader {
       const result = this.#readSegment(segment, range, sizeMax);
       if (result !== undefined) return result;
     }
+    // No segment has a batch in the range, as when an unclean election has lost those offsets. The reader is told to skip them.
     return this.#covers(range) ? ok({ isGap: true }) : failed(remoteReadPending);
   }
 
@@ -85,7 +91,10 @@ export class RemoteReader {
     this.#ports.metrics.gauge('cacheSize').set(this.#chunks.size);
   }
 
-  /** False while this node's catalog and its shard disagree, because one of them is behind. */
+  /**
+   * Whether the catalog says that the bucket has this range. The storage thread that asks believes so, but either of the two may
+   * be behind. The read is then repeated.
+   */
   #covers(range: RemoteRange): boolean {
     const { head } = this.#ports.catalog.logOf(range);
     return head !== undefined && head.start <= range.from && range.until <= head.end;
@@ -152,6 +161,7 @@ export class RemoteReader {
       const download = this.#chunkOf(segment, chunk);
       const loaded = await this.#chunks.wait(download);
       if (!loaded.ok) return loaded;
+      // No consumer is reading this chunk, so the cache may evict it as soon as it needs the room.
       if (loaded.value.readsCount === 0) this.#chunks.markConsumed(download.key);
       const found = loaded.value.find(offsets.from, offsets.until, timestampMs, this.#decompress);
       if (found !== undefined) return ok(found);

@@ -29,10 +29,12 @@ export function takeOver(remote: RemoteLog, local: LocalLog): readonly Change[] 
   if (head === undefined) return [[key, blank]];
   if (head.leaderEpoch > leaderEpoch || (head.leaderEpoch === leaderEpoch && head.end >= local.start)) return [];
   const common = commonEnd(head, local);
-  // Segments that end below the log start may still be listed, and must not become readable again.
+  // If the logs diverge below the log start, all segments go. Expired ones are discarded only 200 at a time, so some may still be
+  // listed, and the new head's lower start would make them readable again.
   const diverged = common < head.start ? segments : segments.filter(({ base }) => base >= common);
   const dropped = diverged.slice(-discardsMax);
-  // If the catalog has lost its latest entries, an upload that it lists may be finished, and gone from the disks.
+  // Unfinished uploads are normally discarded. But a local log that starts above the remote end suggests that the catalog has
+  // lost its latest entries. An upload may then really have finished, and its records be gone from the disks, so it is kept.
   const changes = [...(head.end < local.start ? detach(uploads) : discard(uploads)), ...detach(keysOf(dropped))];
   if (dropped.length < diverged.length) return [...changes, [key, cutAt(head, dropped[0]?.base ?? common)]];
   if (common < head.start) return [...changes, [key, blank]];
@@ -122,7 +124,10 @@ export function beginUpload(remote: RemoteLog, local: LocalLog, upload: Upload):
   return [...discard(remote.uploads), [upload.key, { kind: 'uploading' }]];
 }
 
-/** Whatever changes the leader or the end of the remote log discards its uploads, so one that is still listed continues it. */
+/**
+ * Marks an upload as stored, and moves the remote end past it. It needs no check of the leader epoch or the offsets: every change
+ * of either discards the partition's uploads, so one that is still listed is still valid.
+ */
 export function finishUpload(remote: RemoteLog, local: LocalLog, key: string, segment: StoredSegment): readonly Change[] {
   if (remote.head === undefined || !remote.uploads.has(key)) return [];
   return [
@@ -131,7 +136,10 @@ export function finishUpload(remote: RemoteLog, local: LocalLog, key: string, se
   ];
 }
 
-/** A deposed leader may do this too, since it may have written objects after its successor deleted the earlier ones. */
+/**
+ * Discards a failed upload, unless the catalog has kept it as a segment. It does not check the leader epoch, because a deposed
+ * leader may have written objects after its successor's cleanup, and those must be deleted too.
+ */
 export function abandonUpload(remote: RemoteLog, key: string): readonly Change[] {
   return remote.detached.has(key) || remote.segments.some((segment) => segment.key === key) ? [] : discard([key]);
 }

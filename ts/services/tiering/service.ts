@@ -43,7 +43,10 @@ export class TierService implements RemoteLogs {
   /** When each kind of failure was last logged. */
   readonly #loggedMs = new Map<string, number>();
   #bucket: ObjectStore | undefined;
-  /** Part of a compacted topic is not a state that ever existed, so nothing is served from it. */
+  /**
+   * Whether the catalog's topic has been read to its end. It is compacted, so its beginning alone may describe a state that never
+   * existed, and no read is served until then.
+   */
   #isLoaded = false;
   #wake: () => void = () => undefined;
 

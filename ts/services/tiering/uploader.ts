@@ -1,3 +1,7 @@
+// Decides when each upload of tiered storage runs. In each of its periodic rounds, manager.ts offers the tiered partitions that
+// this node leads, with a snapshot of their local logs. This file starts a `SegmentUpload` (segment-upload.ts) for each closed
+// ("sealed") segment that the bucket lacks, a few at a time.
+
 import { randomBytes } from 'node:crypto';
 import { MillraceError } from '@millrace/client';
 import { RateLimiter } from '../rate-limiter.js';
@@ -10,14 +14,17 @@ import { SegmentUpload } from './segment-upload.js';
 const uploadsMax = 3;
 /** A damaged local segment fails every upload until it is repaired, and each attempt costs requests. */
 const failurePauseMs = 30_000;
-/** These mean that the log has changed since the survey. */
+/**
+ * These mean that the log has changed since the manager's snapshot of it. They are not reported, and the next round has a new
+ * one.
+ */
 const expectedErrors: ReadonlySet<string> = new Set(['not-leader', 'unknown-partition', 'offset-out-of-range']);
 
 /** Uploads the sealed segments of the partitions that this node leads. It goes round-robin, one segment per partition. */
 export class Uploader {
   readonly #ports: TierPorts;
   readonly #limiter: RateLimiter;
-  /** By log key, in round-robin order. */
+  /** The partitions that may have something to upload, by `logKeyOf`, in round-robin order. */
   readonly #queue = new Map<string, LedLog>();
   readonly #running = new Set<string>();
   readonly #paused = new Set<string>();

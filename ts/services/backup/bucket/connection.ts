@@ -1,4 +1,6 @@
-// Connects a job to the bucket of its backups, and to the buckets of the tiered storage that those refer to.
+// Creates the S3 clients of a backup *job*: one operation such as making, verifying or restoring a backup. One client is for the
+// bucket with the backups. A backup may also refer to segments in the bucket of a cluster's tiered storage (a *tier*) instead of
+// copying them. Its *manifest*, the object that describes it, then has that bucket's address, and `openTier` connects to it.
 
 import { S3Client, type S3Options } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';
@@ -12,7 +14,10 @@ import {
 } from '@millrace/common/s3/settings';
 import type { Job } from '../job.js';
 
-/** Returns the settings for an endpoint that a request or an operator has named. `s3SettingsOf` limits what it can be sent. */
+/**
+ * Returns the S3 settings for an endpoint that a request or an operator has named. `s3SettingsOf` decides which credentials may
+ * be used for it.
+ */
 export function backupSettingsOf(address: S3Address, access: S3Access): S3Settings {
   return s3SettingsOf(address, process.env, { ...access, signsForAnyEndpoint: true });
 }

@@ -1,4 +1,6 @@
-// Encrypts what a backup stores, with AES-256-GCM. Each manifest, checkpoint, page and chunk is sealed on its own:
+// Encrypts what a backup stores in its bucket, with AES-256-GCM. Each piece, such as a manifest or a chunk of records, is
+// *sealed* (encrypted and authenticated) on its own. Its *place* is the key of its object, with its position there if the object
+// can have several pieces. The sealed form is:
 //
 //   "MRE1" · key ID (8 bytes) · salt (20) · ciphertext · tag (16)
 //

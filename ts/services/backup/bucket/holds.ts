@@ -1,6 +1,10 @@
-// Places and releases the hold that keeps a backup's segments in tiered storage (../../tiering/holds.ts).
-// The object `tiers/ID` is written before the hold and deleted after it. It tells pruning which bucket has it.
-// With a key, that object is sealed, so that write access to the backups' bucket is not enough to forge it.
+// Places and releases a backup's *hold*. A backup does not copy the segments that tiered storage already has in its own bucket,
+// the *tier bucket*, but refers to them. The hold is an object `holds/ID` in that bucket, which keeps retention from deleting
+// those segments (../../tiering/holds.ts). ID names one *run*: an attempt to make a backup.
+//
+// The backups' bucket has a pointer to the hold: the object `tiers/ID`, with the tier bucket's address. It is written before the
+// hold and deleted after it, so *pruning*, which deletes old backups, can find every hold. If backups are encrypted, the pointer
+// is too ("sealed"), so that write access to the backups' bucket is not enough to forge it.
 
 import { isMissingObject, S3Error } from '@millrace/common/s3/errors';
 import type { S3Address } from '@millrace/common/s3/settings';
@@ -18,8 +22,8 @@ export async function placeHold(job: Job, id: string, tier: S3Address, ranges: H
 }
 
 /**
- * Say a run is cancelled while a slow bucket is storing its hold. The run finds no hold to release and deletes `tiers/ID`, and then
- * the hold appears. This returns the IDs of such holds, so that they get a new `tiers/ID` and pruning releases them.
+ * Say a run is cancelled while a slow bucket is storing its hold. The run finds no hold to release and deletes `tiers/ID`, and
+ * then the hold appears. This returns the IDs of such holds, so that they get a new `tiers/ID` and pruning releases them.
  */
 async function findForgottenHolds(job: Job, tier: S3Address): Promise<string[]> {
   const known = new Set((await listFolders(job, 'tiers')).map(({ id }) => id));
@@ -48,7 +52,10 @@ export async function releaseHold(job: Job, id: string): Promise<void> {
   await store.delete(key, { signal });
 }
 
-/** A copy of a backup prefix has the IDs of the original, so it names the holds that the original's backups need. */
+/**
+ * Deletes the hold, unless it belongs to backups at another location. If an operator copies the backups to another prefix, the
+ * copies have the same IDs. Pruning them must not release the holds that the originals need.
+ */
 async function deleteOwnHold(job: Job, id: string, tier: S3Address): Promise<void> {
   const { signal } = job;
   const bucket = job.openTier(tier);

@@ -1,3 +1,7 @@
+// Names and lists the objects of backups in a bucket. A *run* is one attempt to make a backup. It uploads *chunks* of about 8 MiB
+// of record batches, and *pages*, which are lists of chunks. Its work is split into numbered *shares*, each of which one node
+// uploads. *Pruning* deletes old backups and the objects that nothing refers to.
+//
 // The objects below a backup prefix. ID names one run, and the backup that it produces.
 //
 //   manifests/ID.json.gz     a finished backup. It is written last, and never changes
@@ -20,7 +24,10 @@ export const keys = {
   heartbeat: (id: string) => `heartbeats/${id}`,
 };
 
-/** `holds` is in the tier bucket. */
+/**
+ * `holds` is not below the backup prefix, but in the bucket of tiered storage. Its objects keep the segments that backups refer
+ * to.
+ */
 type Folder = 'manifests' | 'checkpoints' | 'data' | 'tiers' | 'leases' | 'heartbeats' | 'holds';
 
 export interface RunObject extends ListedObject {

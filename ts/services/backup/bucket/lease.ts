@@ -1,8 +1,14 @@
+// A *run* is one attempt to make a backup. It uploads chunks of records to a bucket, and finally a *manifest* that lists them.
+// *Pruning* (prune.ts) deletes the objects that no manifest lists, which would include those of a run in progress.
+//
 // A lease keeps pruning away from the objects that a running backup uploads or reuses. Several runs may hold one each.
 //
 // The lease object is written once, and pruning revokes it by deleting it. A run checks its lease after it has written its
 // manifest, and withdraws the manifest if the lease is gone. Revoking the lease of a run that is merely slow therefore fails
 // that run, but does not leave a backup with missing chunks. Nothing here needs a conditional PUT or synchronized clocks.
+//
+// A run shows that it is alive by rewriting a heartbeat object every 2 s. Its *silence* is the age of that object, or of the
+// lease if that is newer. After 20 s of silence, the run counts as dead.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isMissingObject } from '@millrace/common/s3/errors';
@@ -57,6 +63,7 @@ export async function revokeDeadLeases(job: Job): Promise<string | undefined> {
     if (round === 2) job.notify(`checking for up to ${silenceMsMax / 1000} s whether an unfinished backup is still running`);
     for (const [id, silenceMs] of silences) {
       if (silenceMs > silenceMsMax) await revoke(job, id);
+      // The run has written a heartbeat since this call began, so it is alive.
       else if (silenceMs + agePrecisionMs < waitedMs) return id;
     }
     await sleep(heartbeatIntervalMs / 4);

@@ -21,7 +21,7 @@ import { KeyError, Keyring, keyIdOf } from './encryption.js';
 import { listFolders, type RunObject } from './layout.js';
 import { type Page, recordsSizeOf, type StoredPart } from './pages.js';
 
-/** Development builds have used the lower number. */
+/** The version of the JSON's layout. Version 1 was written only by development builds, and cannot be read. */
 const format = 2;
 
 export interface BackupChunk extends StoredPart {
@@ -44,7 +44,10 @@ export interface PartitionIndex {
   readonly chunks: readonly BackupChunk[];
   /** The records below this offset were left to tiered storage, so the chunks may lack them. */
   readonly tieredUntil?: number | undefined;
-  /** Set if compaction had removed records before they were copied. Records up to this timestamp may have replaced them. */
+  /**
+   * Set if compaction had removed records before they were copied. The records that replaced them have timestamps up to this one,
+   * so a restore to an earlier point in time may lack keys.
+   */
   readonly compactedUntilMs?: number | undefined;
 }
 
@@ -80,7 +83,10 @@ export interface Manifest extends ExportedMetadata, Pick<ChunkIndex, 'keyId'> {
   readonly topics: readonly TopicBackup[];
   /** The tiered storage that has the segments, if the backup refers to any. */
   readonly tier?: S3Address | undefined;
-  /** IDs of commits that have a marker below an end offset but are not part of the backup. See create/cut.ts. */
+  /**
+   * The transactions that a restore must abort, although they have a commit marker below a partition's end offset. Each has
+   * another marker beyond the backup's end, or may depend on a transaction that has. See create/cut.ts.
+   */
   readonly excludedCommits: readonly string[];
 }
 

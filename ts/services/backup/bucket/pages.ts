@@ -1,8 +1,10 @@
-// Reads chunks, and the pages that list them.
+// Reads the chunks of a backup, and encodes and reads the pages that list them. A *chunk* is about 8 MiB of one partition's
+// record batches in a bucket (../chunk.ts). The *manifest*, the object that describes a backup, would be huge if it listed every
+// chunk.
 //
-// A page is a gzipped JSON array of up to 2048 chunks or tiered segments of one partition. It is stored like a chunk, never
-// changes, and is shared by later backups. A manifest therefore needs one entry for 16 GiB of records, and no job holds more than
-// a few pages.
+// So it lists *pages*. A page is a gzipped JSON array of up to 2048 chunks, or segments in tiered storage, of one partition. It
+// is stored like a chunk, never changes, and is shared by later backups. A manifest therefore needs one entry for 16 GiB of
+// records, and only a few pages are in memory at a time.
 
 import { promisify } from 'node:util';
 import { crc32, gunzip, gzip } from 'node:zlib';

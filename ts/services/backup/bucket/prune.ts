@@ -1,12 +1,18 @@
-// Deletes old backups, and then the data objects and the holds on tiered storage that nothing needs.
+// *Pruning* deletes old backups from a bucket, and then the objects that nothing needs any more.
 //
-// An object is deleted only if, in this order:
-// 1. no manifest or checkpoint referred to it,
-// 2. it was listed,
-// 3. no run held a lease, and
-// 4. no manifest or checkpoint had appeared since (1).
-// A run that ended before (3) shows up in (1) or (4). One that starts after (3) uploads under new keys, and reuses only what
-// the newest manifest or checkpoint refers to.
+// A *run* is one attempt to make a backup. It holds a *lease* (lease.ts) while it uploads data objects, and lists them in a
+// *checkpoint* as it goes and in a *manifest* at the end. Backups share data objects, because a run reuses those of the newest
+// manifest or checkpoint. A run may also place a *hold* on segments in tiered storage (holds.ts), which pruning releases.
+//
+// Runs can start and end during pruning, and there is no lock. So a data object is deleted only after these steps, in this order:
+//
+// 1. All manifests and checkpoints were read, and none referred to it.
+// 2. It appeared in a listing of the data objects.
+// 3. No run held a lease.
+// 4. No manifest or checkpoint had appeared or disappeared since (1).
+//
+// A run that ended before (3) shows up in (1) or (4). One that starts after (3) uploads under new keys, which (2) has not listed,
+// and reuses only objects that (1) has found in use.
 
 import { isMissingObject } from '@millrace/common/s3/errors';
 import type { PruneResult } from '@millrace/protocol/admin/backup';

@@ -1,12 +1,16 @@
-// Has each partition copied by its leader, and ends all logs at a cut.
+// Directs the copying for one backup: it has each partition uploaded to the bucket by its leader, and makes all logs end at a
+// consistent point. create.ts calls `run`, and stores the result as the *manifest*, the object that describes the backup.
 //
-// The cut is the offset in each partition at which the backup ends (cut.ts). Most records are copied before it is taken, because
-// the other order would lose keys. Say the cut is at 100, and key `a` is at 40. During a long upload, `a` is written again at
-// 120, and compaction removes the record at 40 before it is read.
+// In a *pass*, each node is sent its *share* (share.ts): the partitions that it leads, with the chunks of records that each has
+// in the bucket so far. It uploads the rest. Passes repeat until one is quick. Then the *cut* is taken, the offset in each
+// partition at which the backup ends (cut.ts), and a last pass copies up to it.
+//
+// The other order would lose keys. Say the cut came first, at 100, and key `a` is at 40. During a long upload, `a` is written
+// again at 120, and compaction removes the record at 40 before it is read.
 //
 // What remains to be read after the cut is only seconds old. The cut is dropped, and another is taken, if any of that is gone, a
-// leader has changed, or a node has not finished its share (share.ts). Every partition in a manifest has therefore been reported
-// complete up to the same cut.
+// leader has changed, or a node has not finished its share. Every partition in a manifest has therefore been reported complete up
+// to the same cut.
 
 import type { PartitionUsage } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
@@ -58,7 +62,10 @@ const pageWritesMax = 8;
 
 export class ClusterCopy {
   readonly #ports: ClusterCopyPorts;
-  /** Both are keyed by topic ID, so a recreated topic starts from nothing. */
+  /**
+   * Each partition's chunks: `#inherited` as the previous backup left them, and `#states` as they are now. Both are keyed by
+   * topic ID, so a recreated topic starts from nothing.
+   */
   readonly #inherited: ReadonlyMap<string, readonly CopyState[]>;
   readonly #states = new Map<string, CopyState[]>();
   #sharesCount = 0;
@@ -132,7 +139,10 @@ export class ClusterCopy {
     return { ...metadata, timeMs, excludedCommits: cut.excludedCommits, topics };
   }
 
-  /** `changed` names a topic that makes a cut void, and `loss` describes a share that was lost with its node. */
+  /**
+   * Runs one pass. In the result, `changed` names a topic that lost records before they were read, and `loss` describes a share
+   * that its node did not finish. After a cut, either means that another must be taken.
+   */
   async #copyAll(topics: readonly SourceTopic[], cut: Cut | undefined) {
     const byLeader = new Map<number, Assignment[]>();
     for (const topic of topics) {
@@ -212,6 +222,8 @@ export class ClusterCopy {
     const state = states[partition] ?? this.#inherited.get(topicId)?.[partition] ?? { chunks: [] };
     states[partition] = state;
     const ownCut = isCut(topic) ? cut : undefined;
+    // The pass reads a little beyond the cut, up to its `horizon`, to find the transactions whose markers lie on both sides of
+    // it.
     const endOffset = ownCut?.offsetOf(source, 'horizon') ?? highWatermark;
     const tieredUntil = this.#ports.tiered.endOf(source);
     const copiedUntil = state.position?.nextOffset ?? state.chunks.at(-1)?.endOffset ?? 0;
@@ -273,7 +285,8 @@ async function inTime<T>(call: Promise<T>): Promise<T> {
 }
 
 /**
- * Whether a topic's backup must end at the cut, the consistent set of end offsets. Read-only topics need not, because they have no
- * transactions. The topic of scheduled jobs must, or a job that was delivered after the cut would be missing from both topics.
+ * Whether a topic's backup must end at the cut. Read-only topics need not, because no client runs transactions on them. The topic
+ * of scheduled jobs (records that the cluster appends to a topic later) must. Otherwise a job that was sent after the cut would
+ * be saved as sent, although the backup of its target topic lacks the record.
  */
 const isCut = (topic: SourceTopic) => !isReadOnlyTopic(topic) || topic.name === scheduleTopic;

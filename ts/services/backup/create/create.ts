@@ -3,6 +3,10 @@
 //
 // A backup exists only once its manifest does. Until then, a checkpoint lists the uploaded chunks every 5 s. If the run dies
 // after 90 of 100 GB, the next run finds that checkpoint and uploads only the rest.
+//
+// The *manifest* is the object that describes a backup, and lists its *chunks*: objects with about 8 MiB of record batches each.
+// A *run* is one attempt to make a backup. Its *lease* keeps *pruning*, the deletion of old backups and unused objects, away from
+// its chunks. Its *hold* keeps retention from deleting the segments in tiered storage that it refers to.
 
 import { isLostObject } from '@millrace/common/s3/errors';
 import { KeyError } from '../bucket/encryption.js';
@@ -42,7 +46,8 @@ const noChunks: ChunkIndex = { topics: [] };
 /** Makes one backup. It builds on the newest run in the bucket, whether or not that one finished. */
 export async function createBackup(job: Job, cluster: ClusterClient, options: CreateOptions): Promise<Manifest> {
   const { sharesOn, maxBytesPerSecond } = options;
-  // This fails before anything is uploaded if a node is too old.
+  // The result is not used. The backup needs this request at its end, and calling it now fails early if a node is too old to have
+  // it.
   await cluster.request((api) => api.listPendingCommits());
   const id = newRunId((job.wallMs ?? Date.now)(), (await listFolders(job, 'checkpoints', 'manifests')).at(-1)?.id);
   const lease = await Lease.acquire(job, id);
@@ -94,6 +99,8 @@ async function upload({ job, id, lease, tiered, copy }: BackupRun): Promise<Mani
 
 async function publish({ job, id, lease }: BackupRun, manifest: Manifest): Promise<void> {
   await lease.check(job.signal);
+  // Pruning may revoke the lease during this write, and delete chunks. So the lease is checked again, and the manifest is
+  // withdrawn if it is gone.
   await writeIndex(job, keys.manifest(id), manifest);
   await lease.check(job.signal).catch(async (error) => {
     if (error instanceof BackupError) await job.store.delete(keys.manifest(id));

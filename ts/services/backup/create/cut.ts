@@ -1,4 +1,6 @@
-// Chooses where a backup ends, without pausing any producer.
+// Chooses the *cut*: the offset in each partition at which a backup ends. No producer is paused for it. cluster-copy.ts calls
+// `takeCut`, reads the logs up to `horizon` (see below), and passes each commit marker to `observe`. The result goes into the
+// backup's manifest, the object that describes it.
 //
 // Invariant: a restore commits a transaction in all of its partitions, including that of its group offsets, or in none.
 //
@@ -10,10 +12,13 @@
 //   partition B  ───┼──── W ─────────┼─── X ────────────┼──
 //                     wait for commits  wait for commits
 //
-// The backup stops at `end`, which tears X. Any transaction with a marker below `end` was decided before the second wait, so
-// all its markers lie below `horizon`. Every torn transaction therefore has a marker between `end` and `horizon`. All markers of
-// a transaction carry the same commit ID, so the manifest can name X, and a restore writes an abort marker for it in A. In B it
-// is open at the end of the log, and is aborted too. None of this compares clocks.
+// The backup stops at `end`, which *tears* X: it has X's marker in A, but not the one in B. Each wait lasts until all commits
+// that were decided before it have all their markers.
+//
+// Any transaction with a marker below `end` was decided before the second wait, so all its markers lie below `horizon`. Every
+// torn transaction therefore has a marker between `end` and `horizon`. All markers of a transaction carry the same commit ID, so
+// the manifest can name X, and a restore writes an abort marker for it in A. In B it is open at the end of the log, and is
+// aborted too. None of this compares clocks.
 //
 // A transaction that was decided after X may have read its output, so it is excluded as well. That does compare the clocks of
 // two coordinators, but the first wait ensures that it only affects transactions with a marker after `start`.
@@ -61,7 +66,9 @@ export class Cut {
 export async function takeCut(cluster: ClusterClient): Promise<Cut> {
   const start = await readLogEnds(cluster);
   await waitForCommits(cluster);
-  // These come first, so that no group offset is beyond the end of its topic, and no job counts as sent that its topic lacks.
+  // The ends of two internal topics are read before those of all others, because their records refer to other topics. A group's
+  // committed offset must not be beyond the backup's end of its partition. And a scheduled job (a record that the cluster appends
+  // to a topic later) must not be saved as sent if the backup of that topic lacks its record.
   const isFirst = (name: string) => name === offsetsTopic || name === scheduleTopic;
   const ofOffsets = await readLogEnds(cluster, isFirst);
   const ofRecords = await readLogEnds(cluster, (name) => !isFirst(name));

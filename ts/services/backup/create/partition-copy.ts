@@ -1,16 +1,20 @@
-// Copies one partition to the backup's bucket, on the node that leads it. The batches are stored in chunks of about 8 MiB
-// (../chunk.ts), and long lists of chunks are stored in pages (../bucket/pages.ts). A copy inherits the chunks of the previous
-// backup. If those end at offset 1000 and the log at 1200, it uploads only offsets 1000 to 1199.
+// Copies one partition to the backup's bucket, on the node that leads it (share.ts). The batches are stored in *chunks* of about
+// 8 MiB (../chunk.ts), and long lists of chunks are stored in *pages* (../bucket/pages.ts). A copy inherits the chunks of the
+// previous backup. If those end at offset 1000 and the log at 1200, it uploads only offsets 1000 to 1199.
 //
-// Keeps the chunks of one partition in step with its log.
+// The log changes between and during backups. Where the chunks may no longer fit it, the copy *starts again*: it forgets them,
+// and reads from the log start.
 //
-// 1. The chunks are one history. If the log no longer has their last batch, it was truncated, and the copy starts again.
-// 2. If compaction has removed a record before it was copied, that record may have been a tombstone or a marker which the older
-//    chunks need. The copy starts again, so no deleted key returns.
-// 3. A copy that meets such a gap continues to the high watermark, so it also has the record that replaced the missing one.
-//    If it has outlasted delete.retention.ms by then, it stands only if the log still has all that it copied before the gap.
+// 1. If the log no longer has the chunks' last batch, it was truncated, and the copy starts again.
+// 2. A *gap* is an offset that compaction has removed before it was copied. Say an older chunk has key `a` at 40, and offset 1100
+//    is missing. That may have been the tombstone of `a`, which a restore would bring back, or a transaction's marker. So a copy
+//    that meets a gap and has older chunks starts again.
+// 3. A copy without older chunks goes on past a gap, and up to the high watermark, so it also has the record that replaced the
+//    missing one. If it has run for longer than delete.retention.ms, the gap may be a tombstone for a record that it has just
+//    copied. What it copied before the gap is then *unconfirmed*, and is read once more. If any of that is gone, it starts again.
 // 4. Chunks that retention has passed are dropped, and the copy of a compacted log starts again once it is twice the log's size.
-// 5. Chunks that tiered storage has are dropped too. If a later backup needs those records after all, the copy starts again.
+// 5. Chunks whose records are in tiered storage are dropped too, because the backup refers to those segments instead. If a later
+//    backup needs the records after all, the copy starts again.
 
 import type { PartitionUsage, StoredBatches } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
@@ -50,7 +54,10 @@ export interface CopyRequest {
 
 /** Everything that a node needs to continue a copy. */
 export interface CopyState extends PartitionIndex {
-  /** Absent if the chunks come from an earlier run or an unfinished share, and must be compared with the log first. */
+  /**
+   * Absent if the chunks come from an earlier backup, or from a node that did not finish copying. They must then be compared with
+   * the log first.
+   */
   readonly position?: { readonly nextOffset: number; readonly lastBatch: LastBatch | undefined } | undefined;
 }
 
@@ -78,7 +85,10 @@ export class PartitionCopy {
   #hasGap = false;
   /** Whether the chunks have not been compared with the log yet. */
   #isInherited: boolean;
-  /** Copied records whose tombstones or markers may have been missed. No checkpoint includes them. */
+  /**
+   * Copied records whose tombstones or markers may have been missed (rule 3). While it is set, `state` reports no chunks, so that
+   * no later backup builds on them.
+   */
   #unconfirmed: { readonly baseOffset: number; readonly endOffset: number; readonly recordsCount: number } | undefined;
 
   constructor(ports: CopyPorts, source: SourcePartition, state: CopyState) {

@@ -1,5 +1,7 @@
 // A share is a list of partitions that one node copies for one pass of a backup. The node that runs the backup sends it, and then
-// asks for reports until the share has ended.
+// asks for reports until the share has ended. A *pass* uploads what all logs have gained since the previous one
+// (cluster-copy.ts). Each partition is a *task*, and its records go to the bucket in *chunks* of about 8 MiB. A *run* is one
+// attempt to make a backup.
 //
 // 1. A node keeps nothing between shares. A task brings its partition's state along, so any node can continue the partition.
 // 2. A report names only chunks that the bucket has stored. Losing a node loses the work since its last report, and nothing else.
@@ -22,7 +24,10 @@ export interface CopyTask {
   readonly source: SourcePartition;
   readonly state: CopyState;
   readonly request: CopyRequest;
-  /** Set after the cut. The report then lists the commit markers from this offset on. */
+  /**
+   * Set in the last pass, after the backup's end offsets have been chosen (cut.ts). The report then lists the commit markers from
+   * this offset on, which show the transactions that reach beyond those ends.
+   */
   readonly markersFrom?: number | undefined;
 }
 
@@ -73,8 +78,11 @@ export type ShareConnector = (
 const partitionsInFlightMax = 4;
 const sharesMax = 16;
 const reportIntervalMs = 2000;
-/** A share whose reports are not fetched for this long has lost its backup. */
+/**
+ * A share is cancelled if no report is requested for this long, because the node that runs the backup is then presumably gone.
+ */
 const abandonedMs = 30_000;
+/** Small chunks wait to share one object in the bucket. This often, that object is uploaded even if it is not full. */
 const packIntervalMs = 5000;
 
 const idOf = ({ runId, number }: ReportRequest) => `${runId}/${number}`;

@@ -1,8 +1,11 @@
-// Lets a backup refer to the segments in tiered storage instead of copying their records.
+// Lets a backup refer to the segments that tiered storage already has in its bucket, instead of copying their records. Say a
+// partition has offsets 0 to 2999 there, and ends at 3400. The backup lists those segments, and copies only from 3000 on.
 //
-// 1. The segments are chosen when the run starts, and held in the tier bucket (../../tiering/holds.ts) before they are listed.
-// 2. They contain only transactions whose markers were all written before the cut began. The cut therefore excludes none of them,
-//    and each segment's own list of aborted transactions stays true.
+// 1. `hold` chooses the segments when the backup starts, and writes a *hold*: an object that keeps retention from deleting them
+//    (../../tiering/holds.ts). Only afterwards does `addTo` list them for the backup.
+// 2. A backup aborts the transactions that its end offsets would split (cut.ts). `hold` waits until all decided commits have
+//    their markers, before those offsets are chosen. So no transaction in these segments is split, and each segment's own list of
+//    aborted transactions stays true.
 // 3. A partition whose log no longer continues its segments, as after an unclean election, is copied in full instead.
 
 import { slicesOf } from '@millrace/common/collections';
@@ -34,7 +37,7 @@ export class TieredRecords {
   readonly #runId: string;
   readonly #tier: ClusterTier | undefined;
   readonly #uploader: Uploader;
-  /** By log key. */
+  /** The range of offsets that each partition has in tiered storage, by `logKeyOf`. */
   readonly #extents = new Map<string, RemoteExtent>();
 
   /** Without `tier`, the backup copies all records. */
@@ -43,7 +46,8 @@ export class TieredRecords {
     this.#cluster = cluster;
     this.#runId = runId;
     this.#tier = tier;
-    // The shares are numbered from 1.
+    // The number becomes part of the uploaded objects' names. The nodes' uploads of records (share.ts) are numbered from 1, so 0
+    // is free.
     this.#uploader = new Uploader(job, { runId, number: 0, keyId: job.keyring?.keyId }, []);
   }
 

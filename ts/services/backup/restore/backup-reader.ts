@@ -1,7 +1,10 @@
-// Reads the logs of a backup as they are to be restored.
+// Reads the logs of a backup from its bucket, as they are to be restored. The records are stored in *chunks* of about 8 MiB, or
+// in segments of tiered storage that the backup refers to. Two things are changed on the way:
 //
-// The commit marker of an excluded transaction becomes an abort marker. With a point in time, a transaction counts by the time of
-// its commit, which is the same in all its partitions, and any other record counts by its own timestamp.
+// - The backup's manifest lists *excluded* transactions, which the backup has only in part (../create/cut.ts). Their commit
+//   markers become abort markers.
+// - A restore may ask for a *point in time*, `untilMs`. A transaction that was committed after it is aborted too. The time of a
+//   commit is the same in all its partitions, so they agree. Any other record is dropped if its own timestamp is later.
 
 import { Codecs } from '@millrace/client/internal/core/compression/codec';
 import { nodeRuntime } from '@millrace/client/internal/node/runtime';
@@ -57,7 +60,7 @@ function selectRecords(header: BatchHeader, bytes: Uint8Array, untilMs: number) 
   );
 }
 
-/** A bucket rejects a node whose clock is further off than this. */
+/** How wrong a segment's upload time can be. S3 rejects the requests of a node whose clock is further off than this. */
 const clockSkewMsMax = 15 * 60_000;
 
 export class BackupReader {

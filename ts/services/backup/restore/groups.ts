@@ -1,6 +1,8 @@
-// Restores group offsets. The backup has the log of __consumer_offsets, which the same cut ends as every other log. It is
-// replayed as a coordinator would, and the result is committed, because topic IDs and the number of coordinators differ between
-// clusters.
+// Restores the offsets of consumer groups and share groups from a backup, as one step of restore.ts.
+//
+// The backup has the log of __consumer_offsets, which ends at a point that is consistent with all other logs. That log cannot
+// simply be copied, because topic IDs and its number of partitions differ between clusters. So it is replayed as a group
+// coordinator would, and the resulting offsets are committed through the admin API.
 
 import { slicesOf } from '@millrace/common/collections';
 import type { RestoredGroup, RestoredOffset } from '@millrace/protocol/admin/backup';

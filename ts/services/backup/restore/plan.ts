@@ -1,4 +1,8 @@
-// Decides which backup a restore reads, and which topics it creates from it.
+// Decides which backup a restore reads, and which topics it creates from it. restore.ts calls `chooseBackup` and `planRestore`.
+//
+// A *manifest* is the object that describes one backup. A restore may ask for a *point in time*, `untilMs`, and then drops the
+// later records. Say there are backups from 12:00 and 13:00. A restore to 12:40 reads the one from 13:00, because the earlier one
+// lacks the last 40 minutes.
 
 import { suggestion } from '@millrace/common/nearest';
 import type { BackupBucket } from '@millrace/protocol/admin/backup';
@@ -36,7 +40,7 @@ export interface RestorePlan {
 const clusterBoundConfig = /^read\.only$|\.replication\.throttled\.replicas$/;
 const tieringConfig = /^(remote|local\.retention)\./;
 
-/** Bounds the manifests that are downloaded only for a notice. It covers the 48 that a schedule keeps by default. */
+/** How many older manifests `notifyOfRecreation` downloads at most. It covers the 48 backups that a schedule keeps by default. */
 const olderBackupsMax = 50;
 
 /** Picks the newest backup that has the topics. For a point in time it picks the first one after it, which has lost the least. */
@@ -81,7 +85,10 @@ async function notifyOfRecreation(
   }
 }
 
-/** A deletion between two backups may have come after the point in time, and may be the very thing to undo. */
+/**
+ * Throws if a topic was deleted or emptied between the backups before and after the point in time. The deletion may have come
+ * after that time, and be the very thing to undo, but the later backup lacks the records. The operator must then choose.
+ */
 function checkDeletions(job: Job, before: Manifest, after: Manifest, names: readonly string[]): void {
   const laterTopics = new Map(after.topics.map((topic) => [topic.topicId, topic]));
   const wanted = before.topics.filter(({ name }) => (names.length === 0 ? !isInternalTopic(name) : names.includes(name)));
@@ -102,7 +109,8 @@ function checkDeletions(job: Job, before: Manifest, after: Manifest, names: read
 }
 
 export function planRestore(manifest: Manifest, options: RestoreOptions, targetDefaults: TopicConfigs): RestorePlan {
-  // A different default of this cluster could delete the restored records.
+  // Where this cluster's default retention differs from that of the cluster that was backed up, the topics get the old default as
+  // a config of their own. Otherwise retention could delete the restored records.
   const pinned = Object.fromEntries(
     Object.entries(manifest.retentionDefaults).filter(([name, value]) => targetDefaults[name] !== value),
   );

@@ -64,7 +64,8 @@ const entityKey = ({ user, clientId, ip }: QuotaEntity) => JSON.stringify({ user
 const target = { topic: schemasTopic, topicId: undefined, partition: 0 };
 
 /**
- * Copies the registry's log, which keeps every schema's ID. A point in time does not apply, because unused schemas do no harm.
+ * Copies the schema registry's log, which keeps every schema's ID. It is copied whole even for a restore to a point in time,
+ * because unused schemas do no harm.
  */
 async function restoreSchemas(job: Job, cluster: ClusterClient, source: PartitionBackup): Promise<void> {
   const reader = new BackupReader(job, { excludedCommits: [] });
@@ -73,7 +74,7 @@ async function restoreSchemas(job: Job, cluster: ClusterClient, source: Partitio
   await cluster.request((api) => api.createSchemasTopic());
   await checkSameHistory(cluster, crcs, source.endOffset);
   await new PartitionImport(cluster, target).run(reader, source, new JobProgress());
-  // A client may have registered a schema in the meantime.
+  // A client may have registered a schema during the import, at an offset where the backup has another.
   await checkSameHistory(cluster, crcs, source.endOffset);
 }
 
@@ -95,7 +96,7 @@ async function checkSameHistory(cluster: ClusterClient, crcs: ReadonlyMap<number
   }
 }
 
-/** Each holds two chunks in memory. */
+/** Each partition that is being restored holds two downloaded chunks of about 8 MiB in memory. */
 const partitionsInFlightMax = 8;
 
 export async function restoreBackup(job: Job, cluster: ClusterClient, options: RestoreOptions = {}): Promise<RestoreResult> {
@@ -110,7 +111,8 @@ export async function restoreBackup(job: Job, cluster: ClusterClient, options: R
   }
   const plan = planRestore(manifest, options, await cluster.request((api) => api.describeRetentionDefaults()));
   const topics = new TargetTopics(job, cluster, plan.topics);
-  // A refused tier server must stop the restore before it creates anything.
+  // A backup may refer to segments in a bucket of tiered storage. `openTier` throws if the operator has not allowed that bucket's
+  // server, which must happen before the restore creates anything.
   const needsTier = plan.topics.some(({ source }) => source.partitions.some(({ segmentPages }) => segmentPages !== undefined));
   if (needsTier && manifest.tier !== undefined) job.openTier(manifest.tier);
   await topics.check(earlier);
@@ -145,7 +147,10 @@ function restoreIdOf({ store }: Job, { backupId, topics = [], newName, untilMs, 
   return createHash('sha256').update(selection).digest('hex').slice(0, 32);
 }
 
-/** An attempt whose topics have all been deleted was given up. */
+/**
+ * Returns the stored state of an unfinished attempt at the same restore. If the operator has since deleted all topics that it
+ * created, it is ignored, and the restore starts over.
+ */
 async function findEarlierAttempt(cluster: ClusterClient, id: string): Promise<RestoreState | undefined> {
   const { restore } = await cluster.request((api) => api.describeRestore({ id }));
   if (restore === undefined || restore.topicIds.length === 0) return restore;
@@ -185,6 +190,8 @@ async function importTopics(
     topic.partitions[partition] = shortened;
     const destination = { topic: topic.name, topicId: topic.topicId, partition };
     const remote = tier && isTiered(topic.configs) ? new TierImport(job, cluster, tier, destination) : undefined;
+    // Segments that the backup has in tiered storage go straight to this cluster's bucket, if the topic is tiered here. Only the
+    // records from `remoteEnd` on are written to the local log.
     const remoteEnd = (await remote?.copy(reader, shortened)) ?? 0;
     const local = { ...shortened, logStartOffset: Math.max(log.logStartOffset, remoteEnd) };
     progress.doneCount += log.endOffset - local.endOffset + local.logStartOffset - log.logStartOffset;

@@ -1,4 +1,8 @@
-// Creates the topics of a restore, and opens them to producers at the end.
+// Creates the topics that a restore from a backup fills, and makes them writable at the end (restore.ts). Until then they are
+// read-only for clients.
+//
+// A restore never writes to a topic that it has not created. But it can be interrupted and run again, so the cluster stores the
+// IDs of its topics (`RestoreState`), and a later *attempt* continues with those.
 
 import type { TopicDescription } from '@millrace/client';
 import type { RestoreState } from '@millrace/protocol/admin/backup';
@@ -25,6 +29,7 @@ const importConfigs = {
 const requestsMax = 8;
 const namesShownMax = 10;
 
+/** A read-only partition has its leader epoch in a reserved range, so the epochs show this without a request for the configs. */
 const isReadOnly = ({ partitions }: TopicDescription) => partitions.every(({ leaderEpoch }) => isReadOnlyEpoch(leaderEpoch));
 
 export class TargetTopics {
@@ -62,7 +67,7 @@ export class TargetTopics {
         replicationFactor: Math.min(source.replicationFactor, nodesCount),
         configs: { ...planned.configs, ...importConfigs },
       };
-      // A node can be fenced for a moment.
+      // There may be too few nodes for the replication factor for a moment, while one is fenced.
       const isRetriable = (error: unknown) => isTransient(error) || hasCode(error, 'invalid-replication-factor');
       const topic = await this.#cluster.call((admin) => admin.ensureTopic(name, options), isRetriable);
       if (topic === undefined || !(await this.#belongsTo(state, topic))) throw alreadyExist([name]);

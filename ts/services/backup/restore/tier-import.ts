@@ -2,6 +2,9 @@
 //
 // The restored topic gets objects of its own, under its new topic ID. It therefore shares nothing with the original cluster or
 // with a backup, and neither side can delete what the other needs.
+//
+// A partition's segments in the bucket are its *remote log*. Each is a folder of *chunks*, about 8 MiB of batches each, and an
+// index of them. The *catalog* is the cluster's list of those segments (../../tiering/backup-catalog.ts).
 
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
@@ -68,8 +71,8 @@ export class TierImport {
     const chunks = await readTieredChunks(source, segment);
     await forEachConcurrently(chunks.entries(), chunksInFlightMax, async ([index, { key: sourceKey, ...chunk }]) => {
       const bytes = await readChunk(source, { ...chunk, key: sourceKey }, { signal });
-      // A consumer that sees an epoch above the leader's would wait for that leader. The batch's own CRC does not cover its
-      // epoch.
+      // The batches have the original cluster's leader epochs, which may be above the restored partition's. A consumer that saw
+      // such an epoch would wait for a leader that has it. So they are overwritten. A batch's own CRC does not cover that field.
       for (const { at } of batchesOf(bytes)) bytes.writeInt32BE(leadership.leaderEpoch, at + layout.leaderEpoch);
       await bucket.put(chunkKeyOf(key, chunk), bytes, { signal });
       copied[index] = { ...chunk, crc32: crc32(bytes) };

@@ -1,5 +1,8 @@
-// Runs the backup engine inside a node: with the node's keys, credentials and tiered storage, and with the other nodes for the
-// uploads.
+// Connects the code that makes, restores, verifies and prunes backups to a running node. It supplies the node's encryption keys,
+// S3 credentials and tiered storage. service.ts calls it for each *job*, which is one such operation.
+//
+// One node runs a backup, but all upload. That node sends each node a *share*, the list of partitions that it is to upload, and
+// then polls it for reports (../create/share.ts). This file is also the receiving side of those calls.
 
 import { setMaxListeners } from 'node:events';
 import { createAdminClient } from '@millrace/client/internal/admin/client';

@@ -1,5 +1,8 @@
-// The jobs that this node runs. They exist only in its memory, because a request can bring credentials that must not be stored.
-// A job that is lost with its node can be started again, and continues from what the bucket and the cluster have recorded.
+// Keeps track of the backup *jobs* that this node runs. A job is one operation that makes, restores, verifies or prunes backups.
+// It can take hours, so a client starts it, gets an ID, and then polls for its progress.
+//
+// Jobs exist only in memory, because a request can bring credentials that must not be stored. A job that is lost with its node
+// can be started again, and continues from what the bucket and the cluster have recorded.
 
 import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -88,7 +91,7 @@ export class Jobs {
     return this.#describe(id);
   }
 
-  /** The job ends once it has left the bucket in order. */
+  /** Asks the job to stop. It may run a little longer, to clean up in the bucket. */
   cancel(id: string): void {
     this.#require(id).cancellation.abort(new BackupError('the job was cancelled'));
   }

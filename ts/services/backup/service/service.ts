@@ -1,5 +1,11 @@
-// Runs backup jobs and the schedule on the node that leads __backups, and keeps the history of runs and the state of restores.
-// During a failover two nodes may run a backup at once, which is safe (bucket/lease.ts).
+// The entry point of the backup service, which runs on a worker thread of every node and implements the admin API for backups.
+//
+// A *job* is one operation that makes, restores, verifies or prunes backups (jobs.ts). Jobs run on the node that leads the
+// internal topic __backups, and other nodes pass requests on to its methods that end in `Here`. That node also starts a backup
+// whenever the *schedule* is due. The topic stores the schedule, the history of backup runs, and the state of unfinished
+// restores.
+//
+// During a failover two nodes may run a backup at once, which is safe (../bucket/lease.ts).
 
 import { isDeepStrictEqual } from 'node:util';
 import { errorForName } from '@millrace/client/internal/core/errors';
@@ -56,7 +62,8 @@ class Backups implements BackupService, ShareService {
   async status(): Promise<BackupStatus> {
     await this.#state.sync();
     const scheduled = this.#scheduled;
-    // The rest of the status matters most while the leader is unreachable.
+    // If the leader is unreachable, only its list of jobs is left out. An operator needs the rest of the status most at such a
+    // time.
     const jobs = await this.#on(this.#leaderId)
       .listJobsHere()
       .catch(() => undefined);
@@ -92,7 +99,8 @@ class Backups implements BackupService, ShareService {
     this.#engine.check(request);
     const run = (control: JobControl) =>
       kind === 'create' ? this.#create(request, control, false) : this.#engine[kind](request, control);
-    // A second backup cannot join the first, whose cut may lack what was acknowledged before the second request.
+    // A request with the identity of a running job gets that job instead of a new one. A backup has no identity, because the
+    // running one may already have chosen its end offsets, and would lack records that were acknowledged before this request.
     const identity = kind === 'create' ? undefined : JSON.stringify([kind, { ...request, credentials: undefined }]);
     return this.#jobs.start({ kind, url: request.url, identity, run });
   };
@@ -142,7 +150,7 @@ class Backups implements BackupService, ShareService {
     return this.#context.createServiceTopic(schemasTopic);
   }
 
-  /** This node stands in while the topic has no leader. */
+  /** The node that runs jobs: the leader of __backups, or this node while that topic has no leader. */
   get #leaderId(): number {
     const { view } = this.#context.cluster;
     const leader = view.topic(backupsTopic)?.partitions[0]?.leader;
@@ -203,7 +211,8 @@ class Backups implements BackupService, ShareService {
       // The progress is for information only.
       else await this.#changeSchedule((current) => ({ ...current, running })).catch(() => undefined);
     }
-    // A run that the operator has cancelled counts as failed. One that a change has made obsolete stays due.
+    // A run that the operator has cancelled counts as failed. If it was cancelled above, because the schedule or the leader has
+    // changed, nothing is recorded, so the backup stays due.
     if (job.state === 'cancelled' && isObsolete()) return;
     const failure = job.state === 'succeeded' ? {} : { error: job.error ?? job.state, reason: job.reason };
     const ended = { startedMs: job.startedMs, durationMs: this.#context.clock.wallMs() - job.startedMs, ...failure };

@@ -1,4 +1,6 @@
-// The content of __backups. The keys `schedule`, `runs` and `restore/ID` each hold one field of `StoredValue`.
+// The types of what the backup service (service.ts) stores in the internal topic __backups, and the rules for when the next
+// scheduled backup is due. The keys `schedule`, `runs` and `restore/ID` each hold one field of `StoredValue`. A *run* is one
+// attempt to make a backup.
 
 import { clockSkewMsMax } from '@millrace/common/clock';
 import type { BackupRun, BackupSchedule, RestoreState, RunningBackup } from '@millrace/protocol/admin/backup';
@@ -9,7 +11,10 @@ export interface ScheduleState {
   readonly dueMs: number;
   /** When the last scheduled backup succeeded, or else when the schedule was set. */
   readonly succeededMs: number;
-  /** Set from the time that a chunk was found damaged until a backup succeeds. */
+  /**
+   * Set from the time that a run finds damaged records in the bucket until a backup succeeds. Meanwhile runs upload everything
+   * again, instead of reusing the previous backup's objects.
+   */
   readonly needsFullBackup: boolean;
   readonly running?: RunningBackup | undefined;
 }

@@ -29,10 +29,13 @@ export function configChanges(
   return changes;
 }
 
-/** A compacted topic is always copied whole, because a table needs its old rows too. */
+/** A compacted topic is always copied whole, because the current value of a key may be in a very old record. */
 export const isCompacted = (source: SourceConfigs) => source.get('cleanup.policy')?.value.includes('compact') === true;
 
-/** The source's configs, with a retention of at most `keepMs`. Retention deletes whole segments, so those must be shorter still. */
+/**
+ * The source's configs, with a retention of at most `keepMs`. Retention deletes whole segments, so `segment.ms` is limited to a
+ * quarter of that.
+ */
 export function keepingOnly(keepMs: number | undefined, source: SourceConfigs): SourceConfigs {
   if (keepMs === undefined || isCompacted(source)) return source;
   const atMost = (key: string, limit: number) => {

@@ -44,6 +44,7 @@ async function copyAll(comparisons: readonly Comparison[]): Promise<readonly Mir
 
 /** A mirror's cluster-wide work: topics, group offsets, settings and the promotion. It runs on the leader of `__mirrors`. */
 export class Coordinator {
+  /** Whether the source's topics are still receiving records. ../runner.ts stores it, for the status on every node. */
   activity: SourceActivity | undefined;
   readonly #ports: MirrorPorts;
   readonly #topics: TopicSync;
@@ -53,7 +54,10 @@ export class Coordinator {
   readonly #sync: PeriodicTask;
   /** Copies ACLs, quotas and schemas. It is a task of its own, so that a large registry never delays group offsets. */
   readonly #settingsSync: PeriodicTask;
-  /** A task of its own, so that a forced promotion never waits for a request to a source that is gone. */
+  /**
+   * Finishes a promotion. An operator can force one without `draining`, typically because the source is gone. So it is a task of
+   * its own, which never waits for a request to the source.
+   */
   readonly #promotion: PeriodicTask;
   #problems: readonly MirrorProblem[] = [];
   #settingsProblems: readonly MirrorProblem[] = [];
@@ -108,7 +112,9 @@ export class Coordinator {
     const isDraining = store.stateOf(mirror) === 'draining';
     const metadata = await source.metadata();
     const ofTopics = await this.#topics.run(metadata);
-    // A promotion decides on settings that this round has compared, and on the source's ends after that.
+    // Normally the last result of `#settingsSync` is recent enough. This round may end the draining, though, so it then compares
+    // the settings itself. The source's end offsets are read afterwards, so that they include what was written during that
+    // comparison.
     const settings = isDraining ? await this.#syncSettings() : this.#settings;
     const startMs = clock.monotonicMs();
     const progress = await lookUpProgress(ports, ok(metadata));

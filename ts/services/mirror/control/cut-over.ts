@@ -48,7 +48,10 @@ export interface Comparison {
 
 /** The source must receive no records for this long before its producers count as stopped. */
 export const idleMsMin = 5_000;
-/** The beginning of every problem with copying group offsets. Nodes report their problems to each other without a reason. */
+/**
+ * The message of every failure to copy group offsets begins with this. `problemFindings` recognizes them by it, because a
+ * `MirrorProblem` has no field that says what was being copied.
+ */
 export const groupProblemPrefix = 'the offsets of ';
 const detailsMax = 10;
 const detailLengthMax = 1_000;
@@ -110,11 +113,16 @@ export function assessCutOver(
 
 function problemFindings({ kind, topic, partition, message }: MirrorProblem): readonly Finding[] {
   if (topic !== undefined) return [{ reason: 'partitions', topic, partition, message }];
-  // A failed write may have been that of an offset that was moved back at the source, which no comparison shows.
+  // A failure to write group offsets is a finding too. Say a group was reset from 100 to 20 at the source, and writing the 20
+  // here has failed. Comparing the offsets would not show that, because a higher offset here counts as a group that has moved.
   return kind === 'retrying' && message.startsWith(groupProblemPrefix) ? [{ reason: 'group-offsets', message }] : [];
 }
 
-/** Offsets only grow. So if the source's ends equal those that the coordinator has seen idle, nothing was written since. */
+/**
+ * Checks that the source's producers have stopped. The node that coordinates the mirror watches the source's end offsets, and
+ * reports their hash once they have not changed for `idleMsMin`. Offsets only grow, so if the present ends have that hash,
+ * nothing was written since.
+ */
 function producerFindings({ cluster, mirror, store }: MirrorPorts, { endsDigest }: Progress): readonly Finding[] {
   // Without all of the source's ends, the progress has findings of its own.
   if (endsDigest === undefined) return [];

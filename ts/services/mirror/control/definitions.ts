@@ -1,4 +1,8 @@
-// Checks new mirrors, and decides the state changes that operators ask for.
+// Checks the definition of a new mirror, and decides the state changes that operators ask for. service.ts calls it.
+//
+// A mirror copies topics from another Kafka cluster, the *source*. In `link` mode it keeps their offsets and the local topics are
+// read-only, and in `aggregate` mode it produces the records anew. A *promotion* ends a link and makes its topics writable. Its
+// states are `draining` (copying until nothing is left), `promoting` and `promoted`. A forced one skips `draining`.
 
 import { createSecureContext } from 'node:tls';
 import type { Clock } from '@millrace/common/clock';
@@ -31,6 +35,7 @@ export function checkNewMirror(mirror: NewMirror): void {
   if (mode === 'aggregate' && groups !== undefined) throw invalidRequest('only link mode copies group offsets');
   if (mode === 'aggregate' && copiesSettings(mirror)) throw invalidRequest('only link mode copies ACLs, quotas and schemas');
   if (mode === 'link' && directOnly) throw invalidRequest('only aggregate mode can leave out records');
+  // This and `groupSelector` are called only because they throw if their pattern is invalid.
   topicSelector(mirror);
   // MirrorMaker takes a list with commas. Here it would match nothing, because no topic name has a comma.
   if (mirror.topics.replace(countsAndClasses, '').includes(','))

@@ -1,10 +1,19 @@
-// Compares and copies the committed offsets of a link's consumer groups.
+// Copies consumer groups' committed offsets from another Kafka cluster, the *source*, to this one ("here"). It serves a *link*: a
+// mirror whose local topics, the *copies*, have the same records at the same offsets as the source's. Consumers can then *cut
+// over*, that is, move to this cluster and continue where they were.
 //
-// 1. An offset is capped at the end of the copy, so a consumer never skips what is written there after a forced promotion.
-// 2. A group with members here is never changed, because its coordinator rejects a commit from outside.
-// 3. An offset is written when it has changed at the source. A group that has moved here therefore keeps its progress while it
-//    restarts. What was last seen is kept in memory, so a new coordinator writes every offset once.
-// 4. Leader epochs are left out, because those of the source mean nothing here.
+// `compare` reads the offsets on both sides. It returns *findings*, the reasons why a cut-over is not safe yet, and a function
+// `copy` that writes the offsets here. A status request (status.ts) uses only the findings. The one node that manages the mirror
+// (coordinator.ts) also calls `copy`, every few seconds.
+//
+// 1. An offset is capped at the end of the local partition. Say a group is at 120 at the source, and only offsets below 100 have
+//    been copied. If the source is lost and an operator makes the topic writable here, new records start at 100. A group at 120
+//    would skip twenty of them, so it gets 100.
+// 2. A group that has members here is never changed, because Kafka's protocol rejects a commit from outside the group.
+// 3. An offset is written only if it has changed at the source, or is missing here. Say a group has moved here and advanced from
+//    100 to 150. While its consumers restart, it has no members, and the source's 100 must not overwrite the 150. What was last
+//    seen is kept only in memory, so a node that takes over the mirror writes every differing offset once.
+// 4. The leader epoch of a committed offset is left out, because the source's epochs mean nothing here.
 
 import { MillraceError } from '@millrace/client';
 import { slicesOf } from '@millrace/common/collections';
@@ -36,6 +45,7 @@ const nameOf = (groupId: string) => `the group ${groupId.slice(0, 200)}`;
 export class GroupSync {
   readonly #ports: MirrorPorts;
   readonly #isSelected: (groupId: string) => boolean;
+  /** By group and partition: the source's offsets, after capping, at the previous `copy`. See rule 3. */
   readonly #lastSeen = new Map<string, Offsets>();
 
   constructor(ports: MirrorPorts) {
@@ -85,12 +95,13 @@ export class GroupSync {
     const local = mirrored.length === 0 ? undefined : await client.admin.fetchOffsets(groupId);
     const offsets = mirrored.map((each) => ({ ...each, local: local?.get(each.topic)?.get(each.partition)?.offset }));
     const findings: Finding[] = [];
-    // A group that has not committed anything yet may be reading any topic.
+    // A group whose offsets are all in topics that are not mirrored does not matter for the cut-over. A group without any offsets
+    // is still checked, because it may be reading a mirrored topic and not have committed yet.
     if (mirrored.length === 0 && all.length > 0) return { offsets, findings };
     if (hasMembers && consumingProtocols.includes(protocolType))
       findings.push({ reason: 'active-groups', message: `${nameOf(groupId)} has members` });
     if (!isStable) findings.push({ reason: 'transactions', message: `a transaction has offsets of ${nameOf(groupId)} pending` });
-    // An offset that is higher here belongs to a group that has already moved.
+    // Only an offset that is lower here is a finding. A higher one means that the group already consumes from this cluster.
     const behind = offsets.find((each) => (each.local ?? -1) < Math.min(each.offset, sourceEnds.get(partitionKey(each)) ?? 0));
     if (behind !== undefined) {
       const message = `${nameOf(groupId)} is at offset ${behind.offset} at the source, and at ${behind.local ?? 'none'} here`;
@@ -118,7 +129,10 @@ export class GroupSync {
     return problems;
   }
 
-  /** Leaves out the partitions whose offsets may mean something else at the source. */
+  /**
+   * Returns the end of each local partition. It leaves out those in which an offset may name a different record than at the
+   * source: the topic was deleted and created again on either side, or copying has stopped with an error that needs an operator.
+   */
   async #copiedEnds(metadata: SourceMetadata): Promise<Offsets> {
     const { client, cluster, mirror, store } = this.#ports;
     const all = await localEnds(client.admin, store.copiesOf(mirror));
@@ -145,6 +159,7 @@ export class GroupSync {
       .map(({ topic, partition, offset }) => ({ topic, partition, offset }));
     let isWritten = true;
     try {
+      // `promoted` means that an operator has ended the mirror, so the groups here no longer follow the source.
       if (changed.length > 0 && store.stateOf(mirror) !== 'promoted') await client.admin.commitOffsets(groupId, changed);
     } catch (error) {
       if (!(error instanceof MillraceError && error.code === 'non-empty-group')) throw error;

@@ -1,5 +1,11 @@
-// How far each partition of a mirror is copied. The list of partitions comes from the source, so it includes those that the
-// mirror has yet to discover or create. Offsets are looked up at the leaders on both sides, so no figure is an old report.
+// Finds out how far each partition of a mirror is copied. A mirror copies topics from another Kafka cluster, the *source*, to
+// local topics, the *copies*. A partition's *position* is the next source offset to copy. With a position of 80 and a source that
+// ends at 100, its lag is 20. coordinator.ts calls this every few seconds, and status.ts for each status request.
+//
+// The result has *findings*: reasons why clients cannot safely move to this cluster yet, such as lag or an open transaction.
+//
+// The list of partitions comes from the source, so it includes those that the mirror has yet to discover or create, which are
+// *pending*. Offsets are looked up at the leaders on both sides, so no figure is an old report.
 
 import { hash } from 'node:crypto';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -83,8 +89,9 @@ export async function lookUpProgress(
   const all = [...copied, ...pending];
   const atSource = async (boundary: 'end' | 'stable') =>
     metadata.ok ? lookedUp(within(sourceOffsets(source, metadata.value, all, boundary))) : metadata;
-  // In this order, a copy is beyond the source's end only after a truncation, and the stable offset below it only in a
-  // transaction.
+  // The three lookups happen at different times, and offsets only grow, so their order matters. The position is read before the
+  // source's end, so it can exceed that end only if the source was truncated. The end is read before the last stable offset, so
+  // that can be lower only if a transaction is open.
   const positions = await lookedUp(within(positionsOf(ports, copied)));
   const ends = await atSource('end');
   const stables = ends.ok ? await atSource('stable') : ends;
@@ -106,7 +113,8 @@ export async function lookUpProgress(
     const stored = positions.ok ? positions.value[index] : undefined;
     const position = stored === undefined ? undefined : Math.max(stored, startOffsetOf(target, state));
     const known = { topic, partition, position, sourceEnd, isStopped: state.stop !== undefined, isPending: false };
-    // A stopped partition is among the mirror's problems, and a source that does not respond is reported once.
+    // Neither case needs a finding here. A partition that has stopped with an error is reported by `problemsOf` (status.ts), and
+    // a source that does not respond already has one finding in `unlisted`.
     if (known.isStopped || !metadata.ok) return known;
     if (sourceEnd === undefined) add('unknown', end.ok ? (stable.ok ? '' : stable.error) : end.error);
     else if (position === undefined) add('unknown', 'its leader here did not respond');
@@ -138,7 +146,10 @@ function offsetIn(offsets: LookedUp<ReadonlyMap<string, LookedUp<number>>>, part
   return offsets.ok ? (offsets.value.get(partitionKey(partition)) ?? failed('the source did not report its end')) : offsets;
 }
 
-/** The log ends of a link, or the committed positions of an aggregate. */
+/**
+ * Returns each partition's position. A link keeps the source's offsets, so that is the local log end. An aggregate gives the
+ * records new offsets, and stores its positions in a topic.
+ */
 async function positionsOf({ client, mirror, positions, store }: MirrorPorts, partitions: readonly CopiedPartition[]) {
   if (partitions.length === 0) return [];
   if (mirror.mode === 'aggregate') {

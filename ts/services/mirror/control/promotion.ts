@@ -1,9 +1,14 @@
+// A *promotion* ends a mirror that has copied topics, with their offsets, from another Kafka cluster (the *source*), and makes
+// the read-only local topics (the *copies*) writable. Clients then *cut over*: they move to this cluster. A *failback* is the way
+// back to the source. One node, the mirror's coordinator (coordinator.ts), runs the steps below.
+//
 // The steps of a promotion. Each is stored before the next begins and can be repeated, so a new coordinator carries on.
 //
 // 1. `draining`: copying continues until it is safe to cut over (cut-over.ts). A forced promotion skips this.
-// 2. `promoting`: every live node reports that it has no import in flight, which could otherwise open a transaction after step 3.
+// 2. `promoting`: every live node reports that it has halted, with no write of copied batches (an *import*) in flight. A late
+//    import could otherwise open a transaction after step 3.
 // 3. Open transactions are aborted, the ends of the partitions are stored for a failback, and then the topics become writable.
-// 4. The registry accepts new schemas, and the copied settings no longer follow the source.
+// 4. The schema registry accepts new schemas, and the copied ACLs, quotas and registry configs no longer follow the source.
 // 5. `promoted`: the source's credentials are dropped.
 
 import type { MirrorFailback } from '@millrace/protocol/admin/mirror';

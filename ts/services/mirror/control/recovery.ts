@@ -7,7 +7,11 @@ import type { MirrorPorts } from '../ports.js';
 import { resultFor, sourceOffsets } from '../source/logs.js';
 import { type Change, type CopiedPartition, type Definition, keys } from '../store.js';
 
-/** A link keeps the source's offsets, so it can continue only after records were trimmed. An aggregate assigns new offsets. */
+/**
+ * Whether the partition can go on after this stop. A mirror in `link` mode keeps the source's offsets, so it can only skip
+ * forward, past records that the source has deleted (`trimmed`). One in `aggregate` mode gives records new offsets, and can
+ * continue from anywhere.
+ */
 export function canContinue({ mode }: Definition, { reason }: Stop): boolean {
   return mode === 'aggregate' || reason === 'trimmed';
 }
@@ -29,7 +33,8 @@ export async function acceptLoss(ports: MirrorPorts): Promise<void> {
       const start = starts.get(each);
       if (store.partition(each) !== state || store.copy(mirror.sourceClusterId, each.topic)?.id !== each.copy.id) return [];
       if (stop === undefined) return warning === undefined ? [] : [[keys.partition(each), kept]];
-      // Without its copy, a recreated topic is discovered as a new one.
+      // There is no offset to continue from if the source's topic was deleted and created again. Deleting the stored record that
+      // ties it to the local topic (`each.copy`) makes the mirror discover it as a new topic.
       if (start === undefined) return canContinue(mirror, stop) ? [[keys.copy(each.copy), null]] : [];
       const restart = { count: (state.restart?.count ?? 0) + 1, offset: Math.max(start, stop.commonEnd ?? 0) };
       return [[keys.partition(each), { ...kept, restart, sourceEpoch: undefined }]];

@@ -1,3 +1,7 @@
+// Part of a mirror, which copies topics from another Kafka cluster, the *source*, until a *promotion* ends it and clients move to
+// this cluster ("here"). `compare` returns *findings*, the differences that make such a move unsafe, and a function `copy` that
+// removes those that it can.
+//
 // Compares the source's schema registry with this cluster's, and imports what is missing.
 //
 // 1. Records name their schema by ID, so every version keeps its ID, also a soft-deleted one.
@@ -135,7 +139,9 @@ export class SchemaSync {
     if (!this.#equalPairs.has(pair)) {
       const route = `POST /subjects${pathOf(local.subject)}?deleted=true`;
       const found = await callRegistry<SchemaVersion>(this.#ports, route, theirs, [404, 422]);
-      // A lookup without metadata or rules finds a schema with any.
+      // The registry's lookup ignores `metadata` and `ruleSet` if the request has none, and then also finds a schema that has
+      // them. So where the source's schema lacks one, it is removed from the result, which then differs from a local schema that
+      // has it.
       const annotations = { metadata: theirs.metadata && found?.metadata, ruleSet: theirs.ruleSet && found?.ruleSet };
       if (found === undefined || JSON.stringify(contentOf({ ...found, ...annotations })) !== ours) return false;
     }
@@ -153,7 +159,9 @@ export class SchemaSync {
       const config = await callRegistry<ConfigFields>(ports, `GET /config${pathOf(subject)}`, undefined, [404]);
       if (config !== undefined) local.set(subject, configText(config));
     }
-    // The default config counts as unset, unless subjects that the source does not have depend on it.
+    // The key '' is the whole registry's config. The registry reports BACKWARD even if nothing was set, and `mergeSettings` would
+    // take that for an operator's choice and refuse to overwrite it. So it is treated as unset, unless there are local subjects
+    // that the source lacks, whose level would change with it.
     const subjects = new Set(source.versions.map(({ subject }) => subject));
     const isShared = [...localVersions.values()].some(({ subject }) => !subjects.has(subject));
     if (!isShared && local.get('') === configText({ compatibilityLevel: 'BACKWARD' }) && local.get('') !== theirs.get(''))

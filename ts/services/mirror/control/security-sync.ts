@@ -1,6 +1,9 @@
-// Compares a link's ACLs, quotas and users with the source's, and copies the first two. Passwords cannot be read from a source.
+// Compares this cluster's ACLs, quotas and users with those of the Kafka cluster that a mirror copies, the *source*, so that
+// clients can later move here (*cut over*). Each function returns *findings*, the differences that make that unsafe. For ACLs and
+// quotas it also returns a function `copy`, which writes them here (settings-merge.ts). Users are only reported, because
+// passwords cannot be read from a source.
 //
-// The service writes as a super user, so the gateway lets only super users create a mirror that copies these.
+// The mirror writes as a super user, so the admin API lets only super users create one that copies ACLs or quotas.
 
 import { MillraceError } from '@millrace/client';
 import { slicesOf } from '@millrace/common/collections';
@@ -49,6 +52,8 @@ export async function compareAcls(ports: MirrorPorts, { sender }: SourceMetadata
     const problem = aclProblem(acl);
     if (problem !== undefined) findings.push({ reason: 'acls', message: `${describeAcl(acl)} cannot be copied: ${problem}` });
     const denial = aclKey({ ...acl, permission: 'deny' });
+    // A denial that an operator has added here overrides the source's permission, so that client would be locked out after its
+    // move.
     if (localKeys.has(denial) && !sourceKeys.has(denial) && !copiedKeys.has(denial))
       findings.push({ reason: 'acls', message: `${describeAcl(acl)} has no effect, because an ACL here denies the same` });
     return problem === undefined && !grantsAdministration(acl);

@@ -24,7 +24,10 @@ export function selectedTopics(mirror: NewMirror, { topics }: SourceMetadata): R
     : ok(selected);
 }
 
-/** Without a pattern, all groups match. None does if the mirror leaves out old records, because it cannot replace its source. */
+/**
+ * Without a pattern, all groups match, unless the mirror leaves out old records (`copiesLess`). Then none does, because consumers
+ * cannot move from the source to such an incomplete copy.
+ */
 export function groupSelector(mirror: NewMirror): (name: string) => boolean {
   const matches = compile(mirror.groups ?? (copiesLess(mirror) ? '' : '.*'), 'The group pattern');
   return (name) => name !== '' && matches(name);

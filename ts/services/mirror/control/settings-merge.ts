@@ -1,10 +1,12 @@
-// Makes a table of settings here follow the source's, without overwriting what an operator has set here. ACLs, quotas and the
-// registry's compatibility settings are such tables.
+// Makes a table of settings in this cluster ("here") follow that of the cluster that a mirror copies, the *source*, without
+// overwriting what an operator has set here. ACLs, quotas and the schema registry's compatibility settings are such tables.
 //
-// 1. The mirror stores each value that it writes (`CopiedSetting`). It changes or deletes a setting only while that still has the
-//    stored value. Any other difference is a conflict, which is reported and left alone.
-// 2. A new setting is stored before it is written, and a changed one afterwards. So a crash between the two steps neither loses
-//    track of a setting nor makes the mirror's own write look like a conflict.
+// It is a three-way merge of the source's value, the value here, and the value that the mirror has last written, which it
+// remembers in its own state (`CopiedSetting`). Say the mirror has copied a quota of 10, and the source changes it to 20. If it
+// is still 10 here, it becomes 20. If an operator has set it to 15, that is a conflict, which is reported and left alone.
+//
+// A new setting is remembered before it is written, and a changed one afterwards. So a crash between the two steps neither loses
+// track of a setting nor makes the mirror's own write look like a conflict.
 
 import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
 import { messageOf } from '../errors.js';
@@ -21,7 +23,7 @@ interface SettingsTable {
   readonly isCopied: boolean;
   readonly source: ReadonlyMap<string, string>;
   readonly local: ReadonlyMap<string, string>;
-  /** Describes the setting with this key, for the list of reasons why a cut-over is not yet safe. */
+  /** Describes the setting with this key, for a *finding*: a reason why clients cannot safely move to this cluster yet. */
   describe(key: string): Pick<Finding, 'subject' | 'message'>;
   write(changes: readonly SettingChange[]): Promise<void>;
 }
@@ -42,6 +44,7 @@ export function mergeSettings(ports: MirrorPorts, table: SettingsTable): Require
       const { subject, message } = table.describe(key);
       return { reason: kind, subject, message: `${message} ${text}` };
     };
+    // Nothing is to be written if both sides agree, or if the source has deleted a setting that an operator has changed here.
     if (theirs === ours || (theirs === undefined && ours !== stored)) {
       if (stored !== undefined && stored !== theirs) outdated.push([key, theirs]);
     } else if (ours !== undefined && ours !== stored) {

@@ -1,4 +1,11 @@
-// A mirror's status. Everything that it says about the source is looked up for each request, so it is never an old report.
+// Builds the status of a mirror, which copies topics from another Kafka cluster, the *source*. service.ts calls it for `millrace
+// mirror list` and `status`. Everything that it says about the source is looked up for each request, so it is never an old
+// report.
+//
+// A *link* is a mirror that keeps the source's offsets, so that clients can *cut over*: move to this cluster. Its status also
+// says whether that is safe now (cut-over.ts). A *promotion* ends a link and makes its topics writable. In the states `promoting`
+// and `promoted`, the source is no longer asked. A partition is *pending* if the source has it but this cluster does not yet, and
+// *stopped* if an error keeps it from being copied until an operator acts.
 
 import { coalesced, unlessAborted } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';

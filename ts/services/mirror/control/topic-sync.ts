@@ -1,4 +1,13 @@
-// Creates the local topics of a mirror, and follows the source's partition counts and configs. Every step can be repeated.
+// Creates the local topics of a mirror, and keeps their partition counts and configs like those in the Kafka cluster that it
+// copies, the *source*. coordinator.ts calls `run` every few seconds, and every step can be repeated.
+//
+// A mirror has one of two modes. A *link* keeps the source's offsets, so its topics are read-only for clients and follow every
+// change of the source's configs. An *aggregate* produces the records anew into a writable topic, which several sources may
+// share.
+//
+// A *copy* (`TopicCopy`) is the stored record that ties a source topic to a local one. It outlives its mirror, so that a later
+// mirror of the same source continues where that one stopped. It is *partial* if the options `start` or `keepMs` leave out old
+// records.
 
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
@@ -65,7 +74,8 @@ export class TopicSync {
     const isPartial = copiesLess(mirror) && !isCompacted(configs);
     const whole = isContinued ? stored : await this.#newCopy(local, found, metadata, isPartial);
     const copy = isPartial ? { ...whole, isPartial } : whole;
-    // The partitions of a recreated topic stop by themselves. Its configs must not apply to the old records.
+    // The source's topic was deleted and created again. Each partition's copier notices that by itself, and stops. The new
+    // topic's configs must not apply to the old topic's records here, so nothing more is synchronized.
     if ((copy.sourceTopicId ?? found.topicId) !== found.topicId) return this.#save(stored, copy);
     if (local.partitions.length < found.partitionsCount)
       await client.admin.createPartitions(topic, found.partitionsCount, { force: true });
@@ -86,7 +96,7 @@ export class TopicSync {
     };
     const local = await client.admin.ensureTopic(topic, { partitions: found.partitionsCount, configs });
     if (local === undefined) throw new Error('the topic could not be created');
-    // The view does not have a topic yet that was created just now.
+    // `cluster.view` is this node's copy of the metadata, and may still lack a topic that was created just now.
     const isReadOnly = (cluster.view.configsOf(topic) ?? configs)['read.only'] === 'true';
     if (isLink && !isReadOnly)
       throw new Error('a writable topic of this name already exists here; delete it, or leave it out of --topics');
@@ -117,9 +127,12 @@ export class TopicSync {
       return partitions.map((each) => resultFor(found, each));
     };
     const keptMs = clock.wallMs() - (mirror.keepMs ?? Number.POSITIVE_INFINITY);
-    // The end is that of when the mirror was created, so that a topic that appears later loses no record.
+    // `start` is the time from which records are copied. `end` stands for the time when the mirror was created, and not for now,
+    // so that a topic that appears at the source later loses no record.
     const start = mirror.start === 'end' ? Math.max(mirror.createdMs, keptMs) : (mirror.start ?? keptMs);
-    // The copy starts before any open transaction, so that it has all of that. A time without a later record gives -1.
+    // A whole copy starts at the source's log start. A partial one starts at the first record from the time `start` on, but at
+    // most at the last stable offset, so that it has all records of the transactions that are open. If no record is that recent,
+    // the lookup by time gives -1, and the last stable offset is used.
     const ends = await offsetsAt(isPartial ? 'stable' : 'start');
     const times = isPartial ? await offsetsAt(Math.max(0, start)) : [];
     const startOffsets = ends.map((end, index) => ((times[index] ?? -1) < 0 ? end : Math.min(end, times[index] as number)));
@@ -129,7 +142,8 @@ export class TopicSync {
 
   async #save(stored: TopicCopy | undefined, changed: TopicCopy): Promise<void> {
     const { mirror, store } = this.#ports;
-    // A topic that is copied again will have another cut-over.
+    // `cutOverOffsets` has the partitions' ends from when an earlier mirror of this topic was ended to make it writable. They are
+    // outdated once copying continues.
     const { cutOverOffsets: _, ...copy } = { ...changed, mirrorId: mirror.id };
     if (isDeepStrictEqual(copy, stored)) return;
     await store.update(() => {

@@ -17,14 +17,19 @@ import type { Attachment } from './partition-copier.js';
 /** No fetch starts while the responses that are being written add up to this. */
 const bufferedSizeMax = 64 * 2 ** 20;
 /**
- * The longest wait of a fetch. It is short because each response shows that the copy is current, and the tables that clients keep
- * of a mirrored topic count as stale 2 s after the last such fetch was sent.
+ * The longest time for which the source may hold a fetch that finds no records. It is short because each response proves that the
+ * local partitions are current. Clients that follow a mirrored topic live are told that their data is stale 2 s after the last
+ * such fetch was sent.
  */
 const idleWaitMs = 250;
 /** The wait of a fetch that leaves out partitions whose writes are behind, so that they are soon included again. */
 const busyWaitMs = 20;
-/** After a response smaller than `lingerBelowSize`, the next fetch lingers, so that records share an import or a transaction. */
+/** After a response smaller than this, the loop pauses for `lingerMs`, so that more records share one local write. */
 const lingerBelowSize = 128 * 1024;
+/**
+ * A link copies the log as it is, with its transaction markers. An aggregate produces the committed records anew, in
+ * transactions.
+ */
 const modes = {
   link: { isolation: 'read_uncommitted', lingerMs: 5 },
   aggregate: { isolation: 'read_committed', lingerMs: 100 },

@@ -1,7 +1,11 @@
-// Notices when a link may have missed a tombstone or a transaction marker of a compacted source.
+// Notices when a mirror may have missed a tombstone or a transaction marker, because compaction removed it in the cluster that is
+// being copied, the *source*. link-sink.ts, which writes a partition at the source's offsets, has one guard for each partition.
+// It calls `checkGap` when fetched batches skip offsets.
 //
-// The source keeps both for at least `delete.retention.ms`, and any that the copy lacks were written after it last had no lag.
-// A gap in the offsets is therefore harmless until the copy has been behind for that long.
+// The source keeps tombstones and markers for at least `delete.retention.ms`. Any that the local partition (the *copy*) lacks
+// were written after it last had no lag. Say the retention is 24 hours, and the copy was caught up 2 hours ago. A gap can then
+// only be records that newer ones have replaced, which is harmless. After 25 hours it may be a tombstone, and the copy would keep
+// a deleted key.
 
 import { compactionOf } from '../../../model/config/topic-settings.js';
 import { StopError } from '../errors.js';
@@ -9,7 +13,9 @@ import type { NodePorts } from '../ports.js';
 import { type CopiedPartition, keys, type PartitionState } from '../store.js';
 
 const saveIntervalMsMin = 60_000;
-/** Without this, a topic with a `delete.retention.ms` near 0 could not be copied at all. */
+/**
+ * Extra time for a copy that starts empty. Without it, a topic with a `delete.retention.ms` near 0 could not be copied at all.
+ */
 const firstPassGraceMs = 60_000;
 
 export class CompactionGuard {
@@ -28,14 +34,20 @@ export class CompactionGuard {
     this.#caughtUpMs = this.#ports.clock.wallMs() + firstPassGraceMs;
   }
 
-  /** Saves the time now and then, for the next leader. An outdated time errs on the side of a warning. */
+  /**
+   * Notes that the copy has no lag. Now and then it also stores the time, for the partition's next leader. A stored time that is
+   * too old can only cause a false alarm.
+   */
   async markCaughtUp(): Promise<void> {
     this.#caughtUpMs = this.#ports.clock.wallMs();
     if (this.#caughtUpMs - this.#savedMs > Math.max(this.#retentionMs / 4, saveIntervalMsMin))
       await this.#save({ caughtUpMs: this.#caughtUpMs });
   }
 
-  /** A missed marker would let the producer's next one decide an open transaction, so that stops the partition. */
+  /**
+   * Stores a warning if the gap may hide a tombstone. If a transaction is open in the copy, it throws instead, which stops the
+   * partition: the gap may hide that transaction's marker, and the producer's next marker would then commit or abort it wrongly.
+   */
   async checkGap(): Promise<void> {
     const { client, clock, store, log } = this.#ports;
     const { topic, partition } = this.#target;

@@ -1,14 +1,20 @@
-// A cursor is a mirror's position in one partition of the cluster that it copies, the source.
+// A cursor is a mirror's position in one partition of the Kafka cluster that it copies, the *source*. It decides which fetched
+// batches continue *the copy*, the records that are already stored in this cluster. It does no I/O: broker-fetcher.ts fetches,
+// and a `Sink` stores what the cursor accepts.
 //
-// Decides which fetched batches continue a partition's copy. It does no I/O.
+// The source's log can change below the position, for example in an unclean election. Say the copy has reached offset 100, and
+// the source is truncated to 90 and grows to 120 again. Continuing at 100 would join two different histories. So after a start,
+// an error or a change of leader, two checks come before any batch is accepted:
 //
-// Invariants:
+// - `validate` looks at the source's log start, and at where the leader epoch of the last copied batch ends there, here at 90.
+//   This works even if the source no longer has that batch.
+// - The *comparison*: the next fetch starts at 99 instead of 100, and the batch that it returns must be the one that was copied
+//   last. This works without leader epochs, and also finds a source that was rolled back and has reused an epoch.
+//
+// A failed check throws a `StopError`, which stops the partition until an operator acts. Two more invariants hold:
+//
 // 1. Batches are accepted in offset order, each once.
-// 2. After a start, an error or a change of leader, nothing is accepted until `validate` has checked the source's log start and
-//    leader epochs, and the last copied batch has been fetched again and compared. The comparison works without a leader epoch,
-//    and also finds a source that was rolled back and has reused an epoch. The epoch works when the
-//    source no longer has the batch.
-// 3. The position passes over an offset only if the source returns a later batch for it, which means that it was compacted.
+// 2. The position passes over an offset only if the source returns a later batch for it, which means that it was compacted.
 
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { attributeBits, type BatchHeader } from '@millrace/protocol/records/header';
@@ -34,7 +40,7 @@ export interface Accepted {
   /** The position before them. The first batch may begin below it, if the source's log starts inside that batch. */
   readonly from: number;
   readonly batches: Uint8Array;
-  /** The same, preceded by any that were fetched again. */
+  /** `batches`, preceded by the already copied batch that was fetched again for the comparison, if there is one. */
   readonly allBatches: Uint8Array;
   readonly next: Position;
   /** Whether compaction has removed records between `from` and `next`. */
@@ -52,7 +58,10 @@ export interface Sink {
 
 const hasLostRecords = (header: BatchHeader) => header.recordsCount <= header.lastOffsetDelta;
 
-/** An empty batch has no identity, because it may stand for any batches that were removed. */
+/**
+ * Returns what the comparison checks of a batch. An empty batch cannot be compared, because it may be a placeholder for any
+ * batches that were removed.
+ */
 export function identityOf(header: BatchHeader): BatchIdentity | undefined {
   if (header.recordsCount === 0) return undefined;
   const isRewritten = hasLostRecords(header) || (header.attributes & attributeBits.deleteHorizon) !== 0;

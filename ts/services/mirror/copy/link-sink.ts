@@ -1,8 +1,9 @@
-// Writes one partition of a link: a mirror that keeps the offsets of its source cluster. An import is an append of batches that
-// keep their offsets.
+// Writes one partition of a *link*: a mirror that copies topics from another Kafka cluster, the *source*, and keeps their
+// offsets. The local partition is *the copy*. partition-copier.ts calls `open`, and then `write` for each fetch from the source.
 //
-// Imports batches at their source offsets. The log end is the position, and each import names the end that it expects, so a
-// former leader that is still copying can neither duplicate nor skip a batch.
+// It writes by *import*: an append of batches that keep their offsets. The local log end is therefore also the *position*, the
+// next source offset to copy. Each import names the log end that it expects. Say a former leader still tries to append at 100,
+// while its successor has reached 150. That import fails, so no batch is duplicated or skipped.
 
 import { MillraceError } from '@millrace/client';
 import { concatBytes } from '@millrace/common/bytes';
@@ -18,6 +19,7 @@ import { type Accepted, identityOf, type Position, type Sink } from './cursor.js
 export class LinkSink implements Sink {
   readonly #ports: NodePorts;
   readonly #target: CopiedPartition;
+  /** Detects that the source's compaction may have removed a tombstone or a transaction marker before it was copied. */
   readonly #guard: CompactionGuard;
   #logStart = 0;
   #logEnd = 0;
@@ -35,6 +37,8 @@ export class LinkSink implements Sink {
     await store.sync();
     const state = store.partition(this.#target);
     const offset = Math.max(this.#logEnd, startOffsetOf(this.#target, state));
+    // Copying starts above the log end if the source's log starts later, if old records are left out on purpose, or if an
+    // operator has skipped lost ones. No copied batch then ends at the position, so there is nothing to check against the source.
     if (offset > this.#logEnd) return { offset };
     const leaderEpoch = state.sourceEpoch && offset >= state.sourceEpoch.offset ? state.sourceEpoch.leaderEpoch : undefined;
     if (offset === this.#logStart) return { offset, leaderEpoch };
@@ -49,6 +53,7 @@ export class LinkSink implements Sink {
     if (this.#logEnd === 0) this.#guard.markEmpty();
     else if (hasGaps) await this.#guard.checkGap();
     await this.#saveSourceEpoch(next);
+    // If the position is above the log end and the source has no further records, an empty batch moves the log end up to it.
     if (batches.length > 0) await this.#import(from, batches);
     else if (isAtSourceEnd && this.#logEnd < from) await this.#import(from, emptyBatchAt(from - 1));
     await this.#followLogStart(Math.min(logStartOffset, this.#logEnd));
@@ -65,8 +70,11 @@ export class LinkSink implements Sink {
   }
 
   /**
-   * Imports replace the leader epoch, so each new one of the source is stored for this partition's next leader. That precedes the
-   * import, because a copy that went beyond the end of its stored epoch would look truncated.
+   * Stores the source's leader epoch of the newest batch in the mirror's state. The partition's next leader here needs it to ask
+   * the source whether it was truncated. It cannot read it from the log, because an import stamps batches with the local epoch.
+   *
+   * The epoch is stored before the import. Say the source's epoch 4 ends at 100. If the copy reached 110 while the state still
+   * said 4, the source would seem to have been truncated to 100.
    */
   async #saveSourceEpoch({ offset, leaderEpoch = -1 }: Position): Promise<void> {
     const { store } = this.#ports;
@@ -83,12 +91,16 @@ export class LinkSink implements Sink {
     const [first] = wholeBatchesOf(fetched);
     if (first === undefined) return;
     const { baseOffset, lastOffset, recordsCount, size } = first.header;
-    // The markers of open transactions may be among the offsets that an operator has given up.
+    // The import leaves a gap after the log end, because an operator has skipped records that the source no longer has (`mirror
+    // resume --accept-loss`). The markers of transactions that are open here may have been in that gap. So those transactions are
+    // aborted, with markers at the unused offsets.
     if (this.#logEnd > 0 && this.#logEnd < from) {
       const limit = recordsCount === 0 ? from : Math.min(from, baseOffset);
       this.#logEnd = Math.min(limit, await abortOpenTransactions(admin, this.#target, limit));
       if (this.#logEnd > lastOffset) return;
     }
+    // The first batch may begin below the log end. If it has no records, it only stands for removed offsets, and an empty batch
+    // at its last offset replaces it. If it has records, the source's log is no longer the one that was copied.
     const straddlesEnd = baseOffset < this.#logEnd;
     if (straddlesEnd && recordsCount > 0)
       throw new StopError(

@@ -46,6 +46,7 @@ export class MirrorCopier {
   /** Starts and ends copiers to match `partitions`, and retries those that have failed. */
   tick(partitions: readonly CopiedPartition[]): void {
     const { store } = this.#ports;
+    // The key includes how often an operator has moved the partition's position, so that each such move gets a new copier.
     const wanted = new Map(partitions.map((each) => [`${keys.partition(each)}/${store.partition(each).restart?.count}`, each]));
     for (const [key, copier] of this.#copiers) if (!wanted.has(key)) void this.#remove(key, copier);
     for (const [key, target] of wanted) if (!this.#copiers.has(key)) this.#add(key, target);
@@ -60,8 +61,9 @@ export class MirrorCopier {
   }
 
   /**
-   * A source leader that is cut off from its cluster goes on answering with its old end, so the copy would look current. One that is
-   * frozen does not answer for a minute. Only the other brokers know that it has a successor, so they are asked in turn.
+   * Asks the source's brokers, a different one each time, whether any partition has a new leader, and moves its copier there. The
+   * fetches alone would not show that. A leader that is cut off from its cluster goes on answering with its old log end, so the
+   * local partition would look current. One that is frozen does not answer for a minute.
    */
   async #checkLeaders(): Promise<void> {
     const topics = new Set(this.copiers.flatMap(({ attachment, target }) => (attachment ? target.topic : [])));

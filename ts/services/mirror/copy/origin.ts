@@ -1,4 +1,9 @@
-// The headers that record where an aggregated record has been. A record never enters a cluster twice, so it cannot loop.
+// Keeps records from circling between clusters that mirror each other. An *aggregate* is a mirror that produces another cluster's
+// records again in this one (aggregate-sink.ts). Each such step, a *hop*, adds a header with the ID of the cluster that the
+// record was read from, the source.
+//
+// Say a record is produced to A, and copied to B and then to C. In C it has `millrace.origin: A` and `millrace.via: B`. A mirror
+// from C to A finds its own cluster among those, and leaves the record out.
 
 import type { RecordHeader } from '@millrace/protocol/records/iterate';
 
@@ -10,6 +15,7 @@ const viaHeader = 'millrace.via';
 export interface Hop {
   readonly sourceClusterId: string;
   readonly clusterId: string;
+  /** Whether to copy only the records that were first produced to the source, and none that a mirror has brought there. */
   readonly directOnly?: boolean | undefined;
 }
 
@@ -22,7 +28,8 @@ export function headersAfterHop(headers: readonly RecordHeader[], hop: Hop): rea
   const named = headers.map(({ name, value }) => [decoder.decode(name), value] as const);
   const visited = named.filter(([name]) => name === originHeader || name === viaHeader).map(([, id]) => id && decoder.decode(id));
   if (visited.length === 0) return [...named, [originHeader, hop.sourceClusterId]];
-  // The source itself is among them if a link, which adds no header, has taken the record back there.
+  // The source itself can be in `visited`. A link, the other kind of mirror, copies records unchanged and adds no header, so it
+  // can have taken the record back to a cluster that it had left.
   if (hop.directOnly || visited.includes(hop.clusterId) || visited.includes(hop.sourceClusterId)) return undefined;
   return [...named, [viaHeader, hop.sourceClusterId]];
 }

@@ -1,4 +1,8 @@
-// Copies one partition that this node leads.
+// Copies one partition of a *mirror*, which copies topics from another Kafka cluster, the *source*. It runs on the node that
+// leads the local partition, *the copy*. mirror-copier.ts opens and attaches it, and broker-fetcher.ts passes it each fetch.
+//
+// The *cursor* (cursor.ts) has the next source offset to fetch. The *sink* writes batches here, and tells `open` how far the
+// stored ones reach. The sink of a *link* keeps the source's offsets, and that of an *aggregate* produces the records anew.
 //
 // ```
 //   no cursor ── open ──► cursor ── attach ──► attached to a source leader
@@ -7,10 +11,12 @@
 //       └───────────────────── a write failed ─────────────────┘
 // ```
 //
-// The cursor runs ahead of the writes. When one fails, those behind it are dropped with the cursor.
+// Writes are queued, so the cursor runs ahead of what is stored. When a write fails, the later ones and the cursor are dropped,
+// and `open` starts again from what is stored.
 //
 // A fetch also shows how current the copy is. Say one that was sent at 12:00:00 reports that the source ends at offset 900. Once
-// the copy has stored up to 900, it has every write from before 12:00:00. The tables of a link count their lag from that time.
+// the copy has stored up to 900, it has every write from before 12:00:00. `markCopied` reports that time to the node, which tells
+// clients that follow the topic live how far behind they are.
 
 import { backoffMs } from '@millrace/common/async';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -51,11 +57,18 @@ export class PartitionCopier {
   lacksPartitions = false;
   readonly #ports: MirrorPorts;
   readonly #sink: Sink;
+  /**
+   * How often an operator had moved the partition's position when this copier was created. After another move, its errors are
+   * outdated.
+   */
   readonly #restartCount: number | undefined;
   readonly #onCopied: (size: number) => void;
   #cursor: Cursor | undefined;
   #storedOffset = 0;
-  /** The oldest fetch whose end of the source has not been stored yet. A busy copy may never reach that of the newest. */
+  /**
+   * The source's end at an earlier fetch, which the copy has not reached yet. Under steady load the copy may never reach the end
+   * that the newest fetch reports, so `#markCopied` also checks this older one.
+   */
   #unreached: SourceEnd | undefined;
   #queue: Promise<void> = Promise.resolve();
   #queuedCount = 0;
@@ -79,7 +92,10 @@ export class PartitionCopier {
     return this.#isDue && this.#cursor === undefined && this.#queuedCount === 0;
   }
 
-  /** Requires `canFetch`, because a new fetcher is woken only by the writes that it has queued itself. */
+  /**
+   * Whether the copier should be attached to a source leader now. It must not be while its write queue is full. The new leader's
+   * fetch loop would sleep until one of its own writes ends, and the queued ones came from the previous loop.
+   */
   get needsLeader(): boolean {
     return this.#isDue && this.canFetch && this.#cursor !== undefined && this.attachment === undefined;
   }
@@ -133,6 +149,8 @@ export class PartitionCopier {
     this.lag = undefined;
     this.problem = messageOf(error);
     this.#retryAtMs = this.#ports.clock.monotonicMs() + backoffMs(backoff, this.#failuresCount++);
+    // A `StopError` means that retrying cannot help, as after a truncation of the source. The partition then waits for an
+    // operator.
     if (!(error instanceof StopError) || this.#isClosed) return;
     this.#cursor = undefined;
     void this.#enqueue(() => this.#saveStop(error.stop));

@@ -1,4 +1,5 @@
-// Reads the source's topic configs, consumer groups, ACLs, quotas and users.
+// Reads topic configs, consumer groups, ACLs, quotas and users from the Kafka cluster that a mirror copies, the *source*, with
+// Kafka's admin requests. A pair such as `[1, 4]` in a request is the range of API versions that may be used.
 
 import type { Result } from '@millrace/common/result';
 import type { TopicPartition } from '@millrace/protocol/ids';

@@ -1,4 +1,6 @@
-// Requests to the leaders of the source's partitions. Each names the leader epoch, so that a new leader rejects it.
+// Sends ListOffsets, OffsetForLeaderEpoch and Fetch requests to the partition leaders of the Kafka cluster that a mirror copies,
+// the *source*. Each request names the leader epoch that the mirror knows, so that a broker rejects it after a change of leader.
+// A pair such as `[4, 7]` in a request is the range of API versions that may be used.
 
 import { failed, type Result } from '@millrace/common/result';
 import { partitionKey, type TopicId, type TopicPartition } from '@millrace/protocol/ids';
@@ -33,6 +35,7 @@ export interface EpochEnd {
 
 export type FetchedPartition = Decoded<typeof fetch.response.fields>['responses'][number]['partitions'][number];
 
+/** Kafka's special timestamps for ListOffsets. `stable` differs from `end` only by the request's isolation level. */
 const boundaries = { start: -2, end: -1, stable: -1 } as const;
 /** A number is a time, and stands for the first record from then on. */
 export type Boundary = keyof typeof boundaries | number;

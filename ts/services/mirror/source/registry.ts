@@ -1,4 +1,5 @@
-// Reads a Confluent-compatible schema registry, with only the routes that all such registries have.
+// Reads the schema registry of the cluster that a mirror copies, the *source*. It may be any Confluent-compatible registry, so
+// only the routes that all of those have are used.
 //
 // The URL must not become a way to read other servers that a node can reach. So every request is a GET of a fixed path below it,
 // redirects are not followed, only the registry's own credentials are sent, and no error quotes a response.

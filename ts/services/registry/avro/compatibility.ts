@@ -1,5 +1,9 @@
-// The schema resolution rules of the Avro specification. test/conformance/avro-compatibility.test.ts compares the verdicts with
-// those of Apache Avro.
+// Decides for the schema registry whether data that was written with one Avro schema (the *writer*) can be read with another (the
+// *reader*). An empty result means compatible. Schemas come from clients, so the `SchemaBudget` counts the work, and throws if
+// there is too much.
+//
+// It follows the schema resolution rules of the Avro specification. test/conformance/avro-compatibility.test.ts compares the
+// verdicts with those of Apache Avro.
 
 import {
   type AvroEnum,

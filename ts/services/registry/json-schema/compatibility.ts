@@ -1,3 +1,7 @@
+// Decides for the schema registry whether data that was written with one JSON Schema (the *writer*) can be read with another (the
+// *reader*). Each method returns the incompatibilities that it finds, so an empty list means compatible. Schemas come from
+// clients, so `budget.spend` counts the work, and throws if there is too much.
+//
 // A reader's schema is compatible if it accepts every value that the writer's accepts. As in Confluent's registry, this is
 // decided keyword by keyword, the alternatives of a `oneOf` are assumed not to overlap, and a default satisfies `required`.
 
@@ -95,7 +99,11 @@ export class JsonSchemaComparison {
     return this.#anyCandidate(reader, writer, path);
   }
 
-  /** It suffices that one of the reader's alternatives accepts the writer, or that the reader accepts one of its conditions. */
+  /**
+   * Handles a reader with `anyOf` or `oneOf`, and a writer with `allOf`. It suffices that one alternative of the reader accepts
+   * the writer, or that the reader accepts one part of the writer. Otherwise this reports the attempt with the fewest problems
+   * among those of the right type.
+   */
   #anyCandidate(reader: Resolved, writer: Resolved, path: string): Found {
     let closest: Found | undefined;
     const fits = (found: Found) => {
@@ -137,6 +145,7 @@ export class JsonSchemaComparison {
   }
 
   #negation(reader: Constraints, writer: Constraints, path: string): Found {
+    // The roles are swapped, because `not` excludes values: all that the reader excludes must be excluded by the writer too.
     if (this.compare(writer.not ?? false, reader.not ?? false, path).length === 0) return [];
     return [{ rule: 'NOT_TYPE_EXTENDED', path, description: 'the reader\'s "not" excludes values that the writer allows' }];
   }

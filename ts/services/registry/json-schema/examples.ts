@@ -1,3 +1,7 @@
+// Builds a small JSON value that a schema accepts or rejects, so that the schema registry's error message can show why two JSON
+// Schemas are incompatible (compatibility.ts). Values are built as JSON text. The `SchemaBudget` limits the work for one
+// comparison, and fails it if that is exceeded.
+
 import type { SchemaBudget } from '@millrace/protocol/schemas/source';
 import { admits, type Constraints, resolved, type Schema, type TypeName, typeNames } from './types.js';
 

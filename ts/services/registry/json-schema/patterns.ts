@@ -20,6 +20,7 @@ export class Patterns {
   }
 
   #compile(pattern: string): RE2JS {
+    // Patterns come from clients. Compiling expands counts such as `{10}`, so the estimated cost is charged before it starts.
     const counts = [...pattern.matchAll(/\{(\d+)(?:,(\d*))?\}/g)].map(([, least, most]) => Number(most || least) + 1);
     const repetitions = counts.reduce((product, count) => Math.min(product * count, repetitionsMax), 1);
     this.#budget.spend(pattern.length * (300 + 10 * repetitions));

@@ -1,3 +1,7 @@
+// Decides for the schema registry whether data that was written with one Protobuf schema (the *writer*) can be read with another
+// (the *reader*). Both are *linked*: their type names are resolved to full names with a leading dot, which the `Linker` looks up.
+// Schemas come from clients, so `budget.spend` counts the work, and throws if there is too much.
+//
 // Fields are matched by number. The rules are those of Protobuf's guide to updating a message, under Confluent's names.
 
 import {

@@ -1,3 +1,10 @@
+// Converts the options in a Protobuf schema, such as `[deprecated = true]`, between their two forms. A .proto file has them as
+// text (`options`), and a binary FileDescriptorProto as an encoded message (`encodedOptions`). The schema registry accepts both
+// forms, and must print the same text for both, so that they count as one schema.
+//
+// The `Linker` finds the definitions of options in the file's imports. Schemas come from clients, so `budget.spend` counts the
+// work, and throws if there is too much.
+
 import {
   type Declaration,
   type Enum,
@@ -13,8 +20,6 @@ import { floatLiteral, floatOf, integerOf, quote, unquote } from '@millrace/prot
 import { InvalidSchemaError, invalidSchema, type SchemaBudget } from '@millrace/protocol/schemas/source';
 import protobuf from 'protobufjs/light.js';
 import { descriptorFileName } from './built-in.js';
-
-// Converts the scalar values of options between literals and the wire format.
 
 export type ScalarKind = Exclude<TypeKind, 'message' | 'group'>;
 

@@ -1,8 +1,10 @@
-// Prints a linked descriptor as a .proto file. Equal descriptors give equal text, so the registry stores and compares the text.
+// Prints a Protobuf file descriptor, whose type names have been resolved, as a .proto file. Equal descriptors give equal text, so
+// the schema registry stores and compares the text.
 //
-// A record names its message by its index among the nested types, and in a descriptor the entry types of maps count too. So
-// messages are never sorted, and an entry type that precedes a declared message is printed as a message. The index is then the
-// same whether a client counts in the text or in the descriptor.
+// In Confluent's wire format, a Kafka record names its message type by its index among the nested types. For each map field, a
+// descriptor has a hidden nested type, the *entry type*, and those count too. So messages are never sorted, and an entry type
+// that precedes a declared message is printed as a message. The index is then the same whether a client counts in the text or in
+// the descriptor.
 
 import {
   camelCase,

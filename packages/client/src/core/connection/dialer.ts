@@ -215,11 +215,12 @@ export class Dialer {
     const { credentials } = this.#settings;
     this.recordFailure(url, `${error.code}: ${error.message}`);
     if (tokenCodes.has(error.code)) credentials?.discard(login);
+    // The error is from an attempt to find a better node. The client still has its connection, so this must not end it.
     if (this.#attempts.has(url) && this.#ports.isOpen()) return;
     if (fatalCodes.has(error.code)) this.#ports.onFatal(error);
     if (error.code !== 'authentication-failed') return;
-    // A token provider may have a better token next time. Fixed credentials fail once every address has rejected them, because one
-    // node may not know a new user yet.
+    // A token provider may have a better token next time. Fixed credentials fail once every address has rejected them, because
+    // one node may not know a new user yet.
     if (credentials?.isRenewable) this.tokenError = Object.assign(error, { retriable: true });
     else this.#refuse(url, error);
   }

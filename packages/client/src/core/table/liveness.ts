@@ -64,6 +64,8 @@ export class Liveness {
   onUpdate({ message, sentMs }: Update): boolean {
     if (message.isPartial && this.#cancelHandover !== undefined) return false;
     this.endHandover();
+    // A message that is not live may say how far behind the table is, and 0 means that the node does not know. An unfinished part
+    // of a load does not replace an earlier time, because the application does not see its rows yet.
     if (message.isLive) this.#behindSinceMs = undefined;
     else if (message.lagMs > 0 && !(message.isPartial && this.#behindSinceMs)) this.#behindSinceMs = sentMs - message.lagMs;
     else this.#behindSinceMs ??= sentMs;
