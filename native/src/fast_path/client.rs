@@ -62,7 +62,7 @@ pub struct Client {
     /// Requests started on the fast path, in frame order. `first` is the sequence number of the oldest.
     pub requests: VecDeque<Request>,
     pub first: u64,
-    /// The request-budget reservation of each element of `requests`.
+    /// The memory that is reserved for each element of `requests`.
     pub reservations: VecDeque<Reservation>,
     /// Later frames that have not been started yet.
     pub held: VecDeque<NetEvent>,

@@ -65,7 +65,8 @@ impl Entry {
         is_read_committed && self.offset < self.offsets.aborted_end
     }
 
-    /// Refreshes the offsets, and returns the tail's batches if they can serve the entry.
+    /// Refreshes the offsets, and returns the tail's batches if they can serve the entry. A committed read that may meet aborted
+    /// transactions needs a lookup instead, because only the shard can list those.
     fn read_tail(&mut self, links: &Links, is_read_committed: bool, size_max: usize) -> Result<Option<Batches>, ReadError> {
         let mut tail = self.tail.lock();
         self.offsets = tail.offsets_since(&self.offsets)?;
@@ -94,7 +95,7 @@ impl Entry {
 
 pub enum Progress {
     AwaitsLookups,
-    /// The connection is in the queue for read memory, and the fetch holds none.
+    /// The fetch must read from disk, and is queued for the memory to read into (*read memory*). It has found no records yet.
     AwaitsMemory,
     /// Every partition was read to its end, with this many bytes in all.
     Drained {
@@ -230,7 +231,8 @@ impl Collector {
                 let entry = &mut self.entries[index];
                 entry.first_batch_size = entry.first_batch_size.max(size_min);
                 entry.lookup_size = entry.lookup_size.min(READ_SIZE).max(entry.first_batch_size);
-                // With its size known, a large batch may be sent from its file.
+                // `size_min` is set if the first batch was too large for the last read. The next lookup then asks only where that
+                // batch is, because it may be possible to send it straight from its file.
                 self.pass.unread.push((index, size_min == 0));
             }
         }
@@ -249,6 +251,9 @@ impl Collector {
         // In two cases the client gets an empty response, fetches again, and the slow path decides. A follower must send its
         // consumer to the leader. And an offset that is out of range is either in tiered storage or must be counted as skipped.
         let entry = &mut self.entries[index];
+        // In two cases the error is not reported. The client gets no records and fetches again, and TypeScript handles that
+        // fetch. On a follower, it can send the consumer to the leader. For an offset that is out of range, it can look in tiered
+        // storage.
         if !entry.offsets.is_leader {
             entry.tail.lock().has_failed_fetch = true;
         } else if !matches!(error, ReadError::OutOfRange { .. }) {

@@ -114,8 +114,9 @@ impl KafkaRequests {
             if client.js_in_flight.is_empty() && net.is_output_idle(number) {
                 let held = std::mem::take(&mut client.held);
                 held.into_iter().for_each(|event| self.dispatch(env, net, event));
-                // The first held frame could not start here after all, and a later one was deferred behind it. Waiting again
-                // would let the connection complete only one request for each commit, so the rest go to TypeScript too.
+                // If the connection is in `deferred` again, its first held frame went to TypeScript after all, and the next is
+                // waiting behind it. Repeating that would run a pipelining producer's requests one at a time, each waiting for
+                // the previous one's commit. So the rest go to TypeScript too.
                 if self.deferred.pop_if(|last| *last == number).is_some() {
                     self.hand_held_to_js(net, number);
                 }
@@ -134,6 +135,7 @@ impl KafkaRequests {
 
     /// Starts the request on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
     fn start_request(&mut self, env: &mut Environment, net: &mut Net, event: NetEvent) -> bool {
+        // `memory: 0` is a frame in the pool of receive buffers. A larger frame has a buffer of its own, and takes the slow path.
         let NetEvent::Frame { connection, buffer_id: recv_buffer, memory: 0, position, size, .. } = event else { return false };
         if env.is_stopping {
             return false;
@@ -195,6 +197,7 @@ impl KafkaRequests {
 
     /// Serves the connections in the ready queue once, and sends their responses. Returns false if the queue was empty.
     pub(super) fn serve_ready(&mut self, env: &mut Environment, net: &mut Net) -> bool {
+        // Fetches that have waited for memory to read from disk continue once it is free.
         while let Some(connection) = self.lookups.memory.grant_next() {
             self.clients.schedule(connection);
         }
@@ -222,6 +225,8 @@ impl KafkaRequests {
             let (allowances, counters) = (&mut self.permissions.allowances, &mut env.counters);
             client.requests[0] = Request::Response(self.fetches.build_response(allowances, counters, connection, fetch));
         }
+        // A response states the size of its records in advance. If they have been deleted since, it cannot be completed, and the
+        // connection must be closed.
         let is_lost = client.blocked_since_ms.is_none()
             && !self.sending.queue_responses(&mut env.links, &mut self.lookups, connection, client);
         self.lookups.memory.release_grant(connection);

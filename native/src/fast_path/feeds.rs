@@ -49,7 +49,8 @@ impl Feeds {
         Self { cursors, sources: FxHashMap::default(), by_partition: FxHashMap::default(), unsent_size_max, pushes: Vec::new() }
     }
 
-    /// Returns false unless the replica serves consumers in this leader epoch, and has everything that the feed knows of.
+    /// Makes the feed follow this node's replica. Returns false unless that serves consumers in the leader epoch of `fetch`, and
+    /// its high watermark has reached `fetch.from`.
     pub fn watch_local(&mut self, env: &mut Environment, id: FeedId, key: PartitionKey, fetch: Fetch) -> bool {
         let Some(reader) = TailReader::open(&env.links, key, &fetch) else { return false };
         count_feed(&mut env.links, &reader, 1);
@@ -128,7 +129,8 @@ pub fn leader_offsets(env: &Environment, key: PartitionKey) -> Option<ServedOffs
     env.links.tail(key)?.lock().offsets.clone().ok().filter(|offsets| offsets.is_leader && offsets.is_high_watermark_known)
 }
 
-/// A follower keeps new batches in memory, and asks for prompt high watermarks, only while it has consumers.
+/// Tells the replica's thread that a feed has started (1) or stopped (-1) reading it. A follower keeps new batches in memory, and
+/// gets each new high watermark from the leader at once, only while it has readers.
 fn count_feed(links: &mut Links, reader: &TailReader, change: i32) {
     reader.count_feed(change);
     links.send(reader.key.shard, Message::ReadersChanged { handle: reader.key.handle });

@@ -29,7 +29,7 @@ use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{FetchPartition, FetchPartitionResult, FetchRequest, write_fetch_response};
 use crate::storage::types::Offset;
 
-/// Clients using older versions may not support zstd, which the slow path checks.
+/// Older clients may not support zstd. Their fetches take the *slow path* through TypeScript, which checks for that.
 const VERSION_MIN: i16 = 10;
 const READ_COMMITTED: i8 = 1;
 const WAIT_MS_MAX: u64 = 300_000;
@@ -41,14 +41,14 @@ pub struct Fetch {
     pub collector: Collector,
     size_min: usize,
     pub due_ms: u64,
-    /// A pass has found too few bytes since the start or the last pause.
+    /// Set once a *pass*, one visit of all the partitions, has found too few bytes. A pause clears it.
     has_waited: bool,
     /// Other threads may change the partitions faster than this one can read them, without ever satisfying the fetch. It then
     /// pauses between passes, so that it cannot occupy the thread.
     pub paused_until_ms: Option<u64>,
     /// Respond with whatever is available instead of waiting.
     pub must_respond: bool,
-    /// The grants that admitted the fetch were revoked, so it must return no records.
+    /// The connection's permission to read (its *grants*) has been revoked while the fetch waited, so it must return no records.
     pub is_revoked: bool,
 }
 
@@ -165,7 +165,9 @@ impl Fetches {
         if fetch.paused_until_ms.is_some() && !fetch.must_respond {
             return false;
         }
-        // Repeats once if a tail changed during the first pass.
+        // After a pass with too few bytes, the fetch asks its partitions to wake it. `register_waiter` fails if one has changed
+        // during the pass. A first pass is then repeated at once. After a later pass, the fetch pauses instead, as it also does
+        // if that pass was expensive (`pause_ms` above 0).
         loop {
             match fetch.collector.advance(lookups, &mut env.links, op, fetch.must_respond) {
                 Progress::AwaitsLookups | Progress::AwaitsMemory => return false,
@@ -196,7 +198,8 @@ impl Fetches {
         fetch: &mut Fetch,
     ) -> Response {
         let size = fetch.collector.trim_to_limit();
-        // The client fetches again, and then takes the slow path.
+        // The records exceed what is left of the bytes that were charged to the client's quota in advance. They are dropped. The
+        // client fetches again, and that fetch takes the slow path, which applies the quota.
         if !allowances.try_spend(connection, Access::Read, size) {
             fetch.collector.reset();
         }

@@ -1,5 +1,6 @@
-//! Incremental fetch sessions (KIP-227), for the fast path and the slow path. A session remembers a client's partitions and the
-//! offsets last reported for each, so that requests and responses carry only changes. A request's session epoch gives its kind:
+//! Incremental fetch sessions (KIP-227), for the fetches that native code serves and those that TypeScript serves (the *slow
+//! path*). A session remembers a client's partitions and the offsets last reported for each, so that requests and responses carry
+//! only changes. A request's session epoch gives its kind:
 //!
 //! ```text
 //!    0        Full request. It opens a session if there is capacity and it names enough partitions.
@@ -171,6 +172,8 @@ impl FetchSessions {
     ) -> Vec<usize> {
         let mut unchanged = Vec::new();
         let Some(session) = self.find(connection, request.id) else { return unchanged };
+        // A later request has changed the list of partitions, so the reports cannot be matched to it. This response and the next
+        // leave nothing out.
         if session.revision != request.revision {
             session.partitions.iter_mut().for_each(|partition| partition.last_report = None);
             return unchanged;

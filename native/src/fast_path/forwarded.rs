@@ -74,7 +74,7 @@ struct Sender {
 }
 
 pub struct Forwarded {
-    /// The limit on the batches that one link may have in flight. It is at least the window advertised to any sender.
+    /// The most that one link may have in flight. Each sender is told a limit (its *window*) that is no larger.
     window_max: InFlightLimits,
     senders: FxHashMap<LinkId, Sender>,
     pending_ops: PendingOps,
@@ -109,6 +109,7 @@ impl Forwarded {
         let batch = ForwardedBatch { link, number: self.received_count };
         sender.unanswered.insert(batch.number, Unanswered { id, size, received_us: env.now_us, blocks: None });
         sender.size += size;
+        // Only the batches of a transaction or an import have a context.
         if !append.context.is_empty() {
             return self.js_events.push((batch, ForwardedEvent::Append(append)));
         }
@@ -192,7 +193,7 @@ impl Forwarded {
         }
     }
 
-    /// Drops the link's batches that have not started. They could otherwise be stored after those of its next link.
+    /// Drops the link's batches that have not started. The sender reconnects and sends newer ones, which these must not follow.
     pub(super) fn on_closed(&mut self, link: LinkId) {
         self.senders.remove(&link);
     }

@@ -12,10 +12,10 @@
 //!
 //! Invariants:
 //!
-//! 1. Both sources use the same link, so a connection's batches for a partition keep their order when it changes between them.
-//! 2. Nothing is sent twice, and every batch gets one result. Without a response that is `LeaderChanged`: it may have been
-//!    stored.
-//! 3. The batches without a response fit in the window that the leader has stated, so the leader never has to stop reading.
+//! 1. Native code and TypeScript use the same link, so a client's batches for a partition stay in order whichever forwards them.
+//! 2. Nothing is sent twice, and every batch gets one result. If the leader never responds, the result is `LeaderChanged`, which
+//!    means that the batch may or may not have been stored.
+//! 3. The batches without a response fit in the *window*, a limit that the leader has stated, so it never has to stop reading.
 //! 4. When a link closes, its routes end. Nothing is sent on the next link until TypeScript has failed what it had queued.
 
 use super::mailbox::AppendResult;

@@ -24,7 +24,7 @@ use std::rc::Rc;
 const PER_CONNECTION_MAX: usize = 8192;
 /// Beyond this many grants in one table, which take about 10 MiB, further ones are not stored.
 const TOTAL_MAX: usize = 1 << 18;
-/// A visitor's grant counts as one more grant for each so many bytes of its memory.
+/// A `VisitorGrant` is larger than others, so it counts towards these limits once more for each 40 bytes of its memory.
 const GRANT_SIZE: usize = 40;
 /// A visitor's grant keeps this many of the latest producer IDs.
 const PRODUCERS_MAX: usize = 8;
@@ -48,12 +48,12 @@ pub enum Grant {
     Visitor(Rc<VisitorGrant>),
 }
 
-/// The write access of a visitor.
+/// The write access of a *visitor*: an untrusted client with a limited token, typically a web page.
 pub struct VisitorGrant {
     pub rules: VisitorRules,
     /// The producer IDs that TypeScript has verified as the token's own. With any other, a batch could fence another client.
     pub producer_ids: Vec<i64>,
-    /// TypeScript has charged these records to the visitor's rate.
+    /// How many more records the visitor may write. TypeScript has charged them to its rate limit in advance.
     pub records_left: Cell<i64>,
 }
 

@@ -33,7 +33,8 @@ pub struct Lookup {
     pub size_max: usize,
     /// The lookup fails if the log has been truncated since.
     pub truncation_count: u32,
-    /// Set for a response that has started, and needs the bytes that it began with.
+    /// The version of the log's files to read, which compaction raises. It is set for a response that is partly sent, because the
+    /// rest must come from the same bytes.
     pub generation: Option<Generation>,
     pub lists_aborted: bool,
     /// The requester has reserved `size_max` bytes, and wants the batches read into memory instead of a file region.
@@ -65,7 +66,7 @@ pub struct Batches {
 
 #[derive(Debug)]
 pub enum Location {
-    /// May be accessed only under a lease on each slice's ring (durability.md rule 17).
+    /// The reader must first take a *lease* on each batch's ring, which keeps it from being overwritten (durability.md rule 17).
     Ring(Vec<HotBatch>),
     /// Sending fails once the shard has closed the file, which it does before the file changes (rule 18).
     File(FileSpan),
@@ -134,10 +135,11 @@ impl LookupServer {
     pub fn on_read(&mut self, store: &mut Store, id: RequestId, read: Result<ReadBytes, ReadError>) -> Option<LookupResult> {
         let job = self.resume(id);
         if !job.lookup.must_read {
-            // The event only says that read-ahead has finished.
+            // This lookup has read nothing itself. It was waiting for the store's read-ahead to load the batches, and now looks
+            // again.
             return self.locate(store, id, job);
         }
-        // The read may have been parked while the log was truncated.
+        // The log may have been truncated while the read waited.
         Some(match current_generation(store, &job.lookup).and(read) {
             Err(error) => LookupResult::Failed(error),
             Ok(read) if read.required_size > 0 => LookupResult::NeedsRead { size_min: read.required_size },

@@ -82,7 +82,7 @@ struct Sender {
 #[derive(Debug)]
 pub struct MessageRejection {
     pub connection: ConnectionNumber,
-    /// `None` if the failures are only counted.
+    /// `None` with acks=none. The client has had its response, so TypeScript only counts the failures.
     pub request_id: Option<u32>,
     pub requires_sync: bool,
     /// The outcome and log start offset of each entry. A stored batch's timestamp is its log append time, or -1.
@@ -101,7 +101,7 @@ pub struct Messages {
     pub limits: MessageLimits,
     pub pings: Pings,
     pending_ops: PendingOps,
-    /// Set once TypeScript has opened the thread's cursors.
+    /// The subscriptions of this thread's clients, which credit messages are for. `None` until TypeScript has set them up.
     pub feeds: Option<Feeds>,
     pub(super) permissions: Permissions,
     /// Decoder scratch space, reused across messages.
@@ -197,7 +197,7 @@ impl Messages {
         self.in_flight.len()
     }
 
-    /// The rejections and the events of cursors that wait for TypeScript.
+    /// The number of rejections and subscription events that wait for TypeScript.
     #[must_use]
     pub fn js_tasks_count(&self) -> usize {
         self.rejections.len() + self.feeds.as_ref().map_or(0, |feeds| feeds.cursors.events_count())
@@ -259,7 +259,10 @@ impl Messages {
         }
     }
 
-    /// Returns `None` if the frame is no credit message, or must follow earlier ones that may replace its subscription.
+    /// Applies a credit message. Returns `None` if the frame is something else, or if JavaScript has yet to process earlier
+    /// frames of the connection, which could close the subscription and open another with the same id.
+    ///
+    /// Here and below, only an unfragmented message in the pool of receive buffers (`memory: 0`) is served.
     fn add_credit(&mut self, net: &Net, event: &NetEvent) -> Option<()> {
         let NetEvent::Frame { connection, memory: 0, position, size, head: WHOLE_MESSAGE, mask, .. } = *event else {
             return None;
@@ -278,6 +281,8 @@ impl Messages {
     fn dispatch_message_frame(&mut self, env: &mut Environment, net: &mut Net, connection: ConnectionNumber, event: NetEvent) {
         let has_held = self.senders.get(&connection).is_some_and(|sender| !sender.held.is_empty());
         let js_state = net.slow_path_state(connection);
+        // `js_state` describes JavaScript's work for this connection. If it is `Quick`, the frame may wait for it to finish. If
+        // it is `Busy`, the frame goes to JavaScript too.
         let is_held = js_state != SlowPathState::Busy && (has_held || js_state == SlowPathState::Quick);
         if is_held && env.may_defer(net) && self.is_eligible_message(env, net, &event) {
             self.hold(connection, event, env.now.monotonic_ms);
@@ -311,7 +316,8 @@ impl Messages {
             }
             let held = self.senders.get_mut(&number).map(|sender| std::mem::take(&mut sender.held));
             held.into_iter().flatten().for_each(|event| self.dispatch_message(env, net, event));
-            // If one could not start after all, holding the rest again would allow only one message per commit.
+            // If one of them went to JavaScript after all, the later ones are now held again. Repeating that would run the
+            // messages one at a time, each waiting for the previous one's commit. So the rest go to JavaScript too.
             self.hand_held_to_js(net, number);
         }
     }

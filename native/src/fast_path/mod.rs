@@ -87,8 +87,8 @@ use routing::RoutingTable;
 use served_feeds::ServedFeeds;
 use store_events::LocalShard;
 
-/// The bytes that a Kafka connection may send from files at a time while its thread has live traffic (decision 0044).
-/// A producer's share of a tick is the same.
+/// The bytes of old records that a Kafka connection may send from files at a time while its thread also handles new records,
+/// which would otherwise wait behind them (decision 0044).
 const CATCH_UP_TURN_SIZE: usize = 256 << 10;
 /// A thread has live traffic for this long after it has handled a new record.
 const LIVE_MS: u64 = 1000;
@@ -109,7 +109,7 @@ pub struct FastPathSettings {
     pub produce_timeout_min_ms: u64,
     /// Kafka error codes for failed reads, supplied by TypeScript.
     pub read_error_codes: ReadErrorCodes,
-    /// The most that one link of another node may forward without a response.
+    /// The most batches and bytes that another node may forward on one connection without a response.
     pub forwarded_max: InFlightLimits,
 }
 
@@ -151,7 +151,7 @@ pub struct FastPathCounters {
 pub struct Environment {
     pub routing: RoutingTable,
     pub forwarder: Forwarder,
-    /// The owner exchanges these with the thread's replicator before and after each run.
+    /// The frames to and from other nodes. The caller passes them between here and the replication connections around each run.
     pub peer_frames: ForwardedFrames,
     pub links: Links,
     record_checks: RecordChecks,
@@ -182,9 +182,12 @@ impl Environment {
         if self.now.monotonic_ms < self.live_until_ms { CATCH_UP_TURN_SIZE } else { usize::MAX }
     }
 
-    /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself
-    /// waiting on a link, because each request has its own timeout, or while other connections are waiting for receive
-    /// memory.
+    /// Whether a frame may be held back until JavaScript has answered its connection's earlier requests, so that it can then
+    /// start on the fast path. It may not in two cases:
+    ///
+    /// - JavaScript is itself waiting to write to a shard's ring. That can take long, and a held request's timeout is not
+    ///   running.
+    /// - Other connections are waiting for receive buffers, which held frames occupy.
     fn may_defer(&self, net: &Net) -> bool {
         self.links.are_free() && net.waiting_count() == 0
     }
@@ -210,7 +213,8 @@ pub struct FastPath {
 }
 
 impl FastPath {
-    /// The local link in `links` must lead to the store that is passed to each later call.
+    /// `links` are this thread's channels to all shards. The one to its own shard must lead to the store that later calls are
+    /// given.
     #[must_use]
     pub fn new(links: Links, settings: FastPathSettings, times: LatencyHistogram) -> Self {
         Self {
@@ -303,8 +307,8 @@ impl FastPath {
         self.env.forwarder.take_results().for_each(|result| self.messages.on_appended(result));
     }
 
-    /// Handles the mailbox doorbell: other threads have delivered messages or written batches into this store's rings.
-    /// Call before `run`.
+    /// Call this before `run` when another thread has woken this one, because it has sent messages or written batches into this
+    /// store's rings.
     pub fn drain_mailbox(&mut self) {
         self.env.links.receive();
     }
@@ -345,7 +349,8 @@ impl FastPath {
         }
     }
 
-    /// From now on, every request of either protocol needs grants. Call before the first connection is accepted.
+    /// From now on, a request is served here only if TypeScript has authorized its connection for its topics in advance, with a
+    /// *grant*. Call before the first connection is accepted.
     pub fn require_grants(&mut self) {
         self.kafka.permissions.grants.require();
         self.messages.permissions.grants.require();
@@ -355,7 +360,7 @@ impl FastPath {
         self.permissions(protocol).grants.insert(connection, topic, access);
     }
 
-    /// See `Grants::insert_visitor`.
+    /// Lets a *visitor*, an untrusted client with a limited token, write `records_count` records that follow `rules`.
     pub fn grant_visitor(
         &mut self,
         protocol: Protocol,
@@ -383,7 +388,8 @@ impl FastPath {
         self.kafka.clients.numbers().into_iter().for_each(|connection| self.kafka.clients.revoke_fetches(connection));
     }
 
-    /// Sets whether byte quotas apply on the fast path. If so, a Kafka or WebSocket request needs an allowance of bytes.
+    /// Sets whether byte quotas apply on the fast path. If so, a request needs an *allowance*: bytes that TypeScript has charged
+    /// to the client's quota in advance.
     pub fn require_allowances(&mut self, is_required: bool) {
         self.kafka.permissions.allowances.require(is_required);
         self.messages.permissions.allowances.require(is_required);
@@ -445,7 +451,7 @@ impl FastPath {
         self.kafka.clients.numbers().into_iter().for_each(|connection| self.kafka.clients.stop_waiting(connection));
     }
 
-    /// Releases the leases on all rings. Nothing else may be called afterwards.
+    /// Closes the channels to all shards, and releases the leases on their rings. Nothing else may be called afterwards.
     pub fn drop_links(&mut self) {
         self.env.links.clear();
     }

@@ -100,7 +100,8 @@ impl Entry {
         matches!(self.grant, Grant::Visitor(_))
     }
 
-    /// Returns the batch to store in place of a visitor's, or `None` if its grant does not cover the batch.
+    /// Returns the batch to store in place of a visitor's. Returns `None` if the grant does not cover the batch: its producer ID
+    /// is not known to be the visitor's own, it has more records than the grant has left, or it breaks a rule or the size limit.
     fn rebuild(&self, batch: &[u8], now: Now) -> Option<Vec<u8>> {
         let Grant::Visitor(grant) = &self.grant else { return None };
         let header = BatchHeader::parse(batch)

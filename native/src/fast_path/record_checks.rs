@@ -34,6 +34,7 @@ impl RecordChecks {
         let scanner = match compression {
             Compression::None => RecordScanner::new(batch, 0),
             _ if self.cost >= COST_PER_RUN || batch.len() > INLINE_SIZE_MAX => return false,
+            // Producers may not send compressed data that Kafka's Java client cannot read, because it would block Java consumers.
             _ if check_java_compatible(compression, payload).is_err() => return false,
             _ => RecordScanner::inline(batch, (batch.len() * FREE_RATIO).clamp(FREE_SIZE, INLINE_SIZE_MAX)),
         };

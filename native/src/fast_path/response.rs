@@ -13,7 +13,8 @@ use crate::storage::types::{Generation, Offset};
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// A range that waits for its socket keeps this many ring slices, plus one for each so many bytes of its batches.
+/// The location of batches in the ring is a list with one *slice* for each batch. While a range waits for its socket, it keeps
+/// that list only if it is short: at most 8 slices, plus one for each 8 KiB of records.
 const KEPT_SLICES_MIN: usize = 8;
 const SIZE_PER_KEPT_SLICE: usize = 8 << 10;
 
@@ -44,7 +45,8 @@ pub struct RecordRange {
 pub enum Source {
     Found(HeldBatches),
     NeedsLookup,
-    /// See `LookupResult::NeedsRead`.
+    /// The batches must be read from disk. `size_min` is the size of the first if an earlier read was too small for it, or else
+    /// 0.
     NeedsRead {
         size_min: usize,
     },
@@ -166,7 +168,7 @@ impl Response {
     /// Advances by `size` sent bytes and returns how many of them belong to later responses. Releases the memory of the
     /// unsent ranges, so that a slow consumer holds none.
     pub fn advance(&mut self, size: usize) -> usize {
-        // After the first send, only the next range is ever looked up.
+        // Before the first send, any range may hold memory. Afterwards only the next one can, because no other is looked up.
         let located_count = if self.at == 0 { usize::MAX } else { 1 };
         let mut size = size;
         loop {

@@ -72,6 +72,8 @@ impl LocalShard {
                 let result = self.lookup_server.on_aborted_found(store, request_id, result);
                 self.send_lookup_result(links, request_id.0, result);
             }
+            // The fast path learns of a new high watermark from the tail, so the event is dropped unless another reader waits for
+            // it.
             Event::HighWatermark { partition } if store.watchers_count(partition) == 0 => {}
             other => return Some(other),
         }

@@ -2,7 +2,13 @@
 //! (decision 0024). A partition belongs to one thread, its *shard*, but its consumers may be connected to any. With the tail, a
 //! consumer that has caught up is served without a message to the shard.
 //!
-//! A *feed* reads a tail for WebSocket subscribers. A *generation* is a version of a log's files, which compaction increases.
+//! - The batches themselves stay in the shard's *rings*: circular buffers, which every thread can read, and in which new batches
+//!   overwrite the oldest. A batch that is still in a ring is *hot*, and a `HotBatch` says where. A ring's *floor* is the
+//!   position below which its memory may have been reused.
+//! - A *feed* reads a tail for the WebSocket subscribers of one thread.
+//! - A *generation* is a version of a log's files, which compaction increases.
+//! - A *follower* is a replica that does not lead. Consumers may read from it too. Only while it has one does it keep its newest
+//!   batches in memory, and get each new high watermark from the leader at once. So the tail tracks whether it has any.
 //!
 //! ```text
 //!   shard's thread:  store ─► TailPublisher ─► PublishedTail ◄─ fetches and feeds of any thread
@@ -24,9 +30,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
-/// A reader that is further behind than this many batches sends a lookup to the shard.
+/// A tail lists this many batches at most. A reader that is further behind asks the shard for its batches.
 const BATCHES_MAX: usize = 1024;
-/// A Kafka consumer does not say when it has gone. A follower assumes so after this many changes without a fetch.
+/// A Kafka consumer does not say when it has gone. A follower assumes so after this many changes of its tail without a fetch.
 const UNFETCHED_CHANGES_MAX: u32 = 16_384;
 
 /// Identifies a partition within the node.
@@ -43,9 +49,9 @@ pub struct TailState {
     pub offsets: Result<ServedOffsets, ReadError>,
     /// The number of feeds, on all threads, that push this partition to subscribers.
     pub feeds_count: u32,
-    /// On a follower: the further changes for which the last fetch counts as a consumer.
+    /// On a follower: how many more times the tail may change before its Kafka consumers count as gone. Each fetch resets it.
     fetch_credit: u32,
-    /// On a follower: a read has failed, so the next fetch takes the slow path.
+    /// On a follower: a read has failed. The next fetch is then handled by TypeScript, which can send the consumer to the leader.
     pub has_failed_fetch: bool,
     /// Stays empty until the partition has had a reader.
     batches: VecDeque<HotBatch>,
@@ -80,13 +86,15 @@ impl TailState {
         self.offsets.clone()?.if_unbroken_since(earlier)
     }
 
-    /// The leading batches of the range, if the tail lists them. `floor` returns the oldest valid position of a ring.
+    /// The leading batches of the range, if they are listed and still hot. `floor` returns the floor of the ring with that
+    /// number.
     pub fn batches(&mut self, range: Range<Offset>, size_max: usize, floor: impl Fn(u32) -> u64) -> Vec<HotBatch> {
         self.has_readers = true;
         hot_slices(&self.batches, range.start, range.end, size_max, floor)
     }
 
-    /// Notes a fetch from a follower. Returns true if its shard must be told that it has a consumer.
+    /// Notes that a Kafka consumer has fetched from this replica, which is a follower. Returns true if none has done so recently.
+    /// The caller must then tell the shard that the partition has a consumer.
     pub fn on_follower_fetch(&mut self) -> bool {
         std::mem::replace(&mut self.fetch_credit, UNFETCHED_CHANGES_MAX) == 0
     }
@@ -101,7 +109,8 @@ impl TailState {
         self.waiters |= 1 << shard;
     }
 
-    /// Publishes the offsets, and returns the bits of the threads to notify.
+    /// Publishes the offsets, and returns the bits of the threads to notify. `hot` is the shard's own list of the partition's hot
+    /// batches, in log order. It includes those above the high watermark.
     fn update(&mut self, offsets: Result<ServedOffsets, ReadError>, hot: &VecDeque<HotBatch>) -> u64 {
         match (&self.offsets, &offsets) {
             (Ok(old), Ok(new)) if self.has_readers && old.has_same_bytes(new) => {
@@ -116,7 +125,7 @@ impl TailState {
         std::mem::take(&mut self.waiters)
     }
 
-    /// Adds the batches that the high watermark has passed, and drops those that have left ring memory.
+    /// Adds the batches of `hot` that the high watermark has just `passed`, and drops those that are no longer hot.
     fn copy_batches(&mut self, hot: &VecDeque<HotBatch>, passed: Range<Offset>) {
         let Some(oldest) = hot.front() else {
             self.batches = VecDeque::new();

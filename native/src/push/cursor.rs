@@ -32,7 +32,7 @@ use std::sync::{Arc, Mutex};
 pub const FRAME_OVERHEAD: usize = 112;
 /// The cost of one push without its system call, in the units of work that `walk.rs` defines.
 pub const PUSH_COST: usize = 8;
-/// A cursor accepts no more matches once its queued pushes and the cursors that wait for its outlet add up to this many.
+/// A cursor leaves its audience once its queued pushes and the cursors that wait for its outlet add up to this many.
 const QUEUED_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,8 @@ enum Pace {
     Behind,
     /// The cursor has reached the end, and has met no back-pressure since. With a selection, it is in an audience.
     Live,
-    /// The cursor is live, and the feed has read its next batch. If that is still not in memory, the cursor needs its own read.
+    /// The cursor is live, but its next batch was not in memory, so TypeScript was asked to read it once for the whole feed. If
+    /// it is still not in memory afterwards, the cursor needs a read of its own.
     AfterFeedRead,
 }
 
@@ -129,7 +130,8 @@ pub struct Pass<'pass, H> {
     pub now: Now,
     pub number: u64,
     pub budget: usize,
-    /// The thread's free send memory in bytes: now, and at the start of the pass.
+    /// The bytes that the thread may still add to its sockets' queues (its free *send memory*): now, and at the start of the
+    /// pass.
     pub room: usize,
     pub first_room: usize,
     pub pushes: &'pass mut Vec<SocketPush>,
@@ -397,7 +399,8 @@ impl Attached<'_> {
         let (from, Settings { push_size_max, step_cost, .. }) = (self.cursor.position.next, self.env.settings);
         Arc::clone(&self.feed.membership().matcher).with(|matcher| {
             let progress = matcher.progress();
-            // A follower may not have reached the end that the leader reported.
+            // The cursor has caught up with the matcher, but this replica is a follower that has not yet reached `start_end`. The
+            // cursor waits for that before it counts as live.
             if from >= progress.next && from < self.cursor.start_end {
                 matcher.members().get(self.feed.membership().member).awaits_progress = true;
                 return Err(Refusal::Wait(self.wait_for_feed(Pace::Behind)));

@@ -42,9 +42,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 /// One call of `run` (a pass) spends at most this many times `Settings::step_cost` on its queue of tasks.
 const STEPS_PER_RUN: usize = 8;
-/// A matcher copies this many bytes out of ring memory at a time.
+/// A matcher, which tests new records against all filters, copies this many bytes of batches out of the log's memory at a time.
 const MATCHED_SIZE_MAX: usize = 64 << 10;
-/// The period between progress reports grows with the number of live cursors, so that a thread sends at most 500 a second.
+/// The period between progress reports grows with the number of cursors in audiences, so that a thread sends at most 500 a
+/// second.
 const PROGRESS_MS_PER_CURSOR: u64 = 2;
 const PROGRESS_PERIOD_MS: (u64, u64) = (1000, 300_000);
 /// The reports of a period are spread over it in slices of this length, because thousands at once would delay records.
@@ -69,7 +70,7 @@ pub struct Cursors {
     feeds: FxHashMap<FeedId, Feed>,
     cursors: FxHashMap<CursorId, Cursor>,
     by_socket: FxHashMap<ConnectionNumber, OutletId>,
-    /// Clients choose the numbers, so this map has the standard hasher.
+    /// By the id that the client has chosen. This map has the standard hasher, so that a client cannot cause collisions.
     by_number: HashMap<(OutletId, u32), SubscriptionId>,
     selections: Selections,
     tables: Tables,
@@ -131,7 +132,7 @@ impl Cursors {
         self.wake_outlet(id).is_paused = is_paused;
     }
 
-    /// Returns the unused allowance.
+    /// Returns the outlet's unused *allowance*: the bytes that TypeScript has charged to the client's quota in advance.
     pub fn set_quota(&mut self, id: OutletId, quota: Quota) -> usize {
         self.wake_outlet(id).set_quota(quota)
     }
@@ -242,7 +243,7 @@ impl Cursors {
         self.env.events.push(Event::FeedBroken(id));
     }
 
-    /// The feed continues in a later leader epoch, whose log has everything that it has passed.
+    /// Called when the feed goes on in a later leader epoch, whose log still has all records that the feed has delivered.
     pub fn raise_epoch(&mut self, id: FeedId, leader_epoch: i32) {
         self.feeds[&id]
             .membership
@@ -265,7 +266,8 @@ impl Cursors {
         let cursor = self.cursors.get_mut(&id).expect("the cursor is open");
         assert_eq!(cursor.state, State::Stopped, "a cursor is started once for each stop");
         (cursor.state, cursor.position) = (State::Listed, position);
-        // After a catch-up the cursor runs first, so that it joins its audience before another read reserves the credit.
+        // `recent` is set if TypeScript has just read the log for a filtered cursor. That cursor runs first, so that it can join
+        // its audience before another cursor's read reserves the subscription's credit.
         self.tasks.insert(if cursor.recent.is_some() { 0 } else { self.tasks.len() }, Task::Step(id));
     }
 
@@ -317,7 +319,7 @@ impl Cursors {
         &mut self.tables
     }
 
-    /// Returns true if this thread is the view's host.
+    /// Returns true if this thread is the first to open the view, and so must read the partitions for it.
     pub fn open_view(&mut self, id: ViewId, name: ViewName) -> bool {
         self.tables.open_view(id, name, &self.env, &self.inbox)
     }
@@ -327,7 +329,8 @@ impl Cursors {
         self.tables.status(id, &self.env)
     }
 
-    /// Takes the ends of each partition that is available. `logs` identifies their logs, for checkpoints.
+    /// Takes the result of a *barrier*, in which the leaders were asked where their logs end so that the view can tell when it is
+    /// current. An unavailable partition has `None`. `logs` is a hash that changes when a log may have lost records.
     pub fn end_barrier(&mut self, id: ViewId, logs: u64, ends: &[Option<PartitionEnds>]) {
         if self.tables.end_barrier(id, logs, ends) {
             let view_feeds: Vec<FeedId> =
@@ -423,8 +426,8 @@ impl Cursors {
                 }
             }
         }
-        // The work on tables and their loads each get a budget of their own, so that neither a busy feed nor a large audience
-        // starves what comes after it.
+        // The tables' changes, and then their first rows (their *loads*), each get a fresh budget. Otherwise a busy feed could
+        // use it all up before any table runs, and many tables with changes before any table loads.
         self.run_tables(&mut pass, budget, Tables::next_work);
         self.run_tables(&mut pass, budget / 2, Tables::next_load);
         self.take_news();
@@ -564,6 +567,7 @@ impl Cursors {
             let mut attached = self.attach(*id).expect("a closed cursor has left its audience");
             attached.sender().charge_matching(matching_cost as f64 / cursors.len() as f64);
             let start = attached.skip_to(from);
+            // Once the pass has no budget left, no such extra encoding is made, and that cursor reads the log instead.
             let is_affordable = start == from || pass.budget > 0 || by_start.contains_key(&start);
             match &records {
                 Some(_) if start >= progress.next => continue,

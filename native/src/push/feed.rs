@@ -6,7 +6,7 @@
 //! - Cursors without a filter send them as they are.
 //! - For cursors with filters, the partition's *matcher* decodes each record once for all threads (`matcher.rs`). `Membership` is
 //!   this feed's link to it, and groups the cursors that have caught up into *audiences*, one for each filter (*selection*).
-//! - A `Follower` applies them to a *view*, the latest record of each key in memory (`table/`).
+//! - A `ViewWriter` applies them to a *view*, the latest record of each key in memory (`table/`).
 //!
 //! Only one thread passes the log to a matcher, and is called its *driver*. It does so in steps of bounded cost, as the feed of a
 //! view does. `RecentPayloads`, the *window*, caches the batches that came from another node or from a read of the log.
@@ -83,7 +83,8 @@ impl Feed {
     }
 }
 
-/// The batches that a driver has begun to walk. They are a copy, because no ring memory stays leased between runs.
+/// A paused iteration over some batches' records, and a copy of those batches. The originals are in the log's circular buffer,
+/// which may be overwritten before the iteration continues.
 pub type Begun = (Walk, Arc<Vec<u8>>);
 
 /// What the driver of a matcher or a view must do next.

@@ -2,7 +2,7 @@
 //!
 //! A subscription's filter lists keys and key prefixes, of which a record must match one, and headers, of which it must have all.
 //! A header is compared as a *term*, one string with its name and value. The header `region` = `eu/west` gives the terms
-//! `6:regioneu/west` and, for filters on the part before the first slash, `6/regioneu`.
+//! `6:regioneu/west` and, for filters on the part before the first slash, `6/regioneu`. The 6 is the length of the name.
 //!
 //! `Filter::matches` tests one filter, for a scan of the log on behalf of one client. `FilterIndex` finds all filters that a new
 //! record matches, for the matcher that serves a partition's live subscribers (`matcher.rs`).
@@ -51,9 +51,9 @@ pub struct Selection {
     /// Unique within the node.
     pub id: u64,
     pub filter: Filter,
-    /// The same on every node.
+    /// Equal selections have the same name, on every node.
     pub name: String,
-    /// Only a table has an interval.
+    /// The least time between messages. It is only for a *table*, a subscription to the latest record (*row*) of each key.
     pub interval_ms: u64,
     /// A table loads only this many of the most recent rows, or all if it is 0.
     pub last: usize,
@@ -176,6 +176,7 @@ impl FilterIndex {
         let candidate = Candidate::new(record);
         let mut cost = self.any_key.collect(&[], &candidate, found);
         if let Some(key) = record.key {
+            // No filter names a key above `KEY_SIZE_MAX`, so one byte more is enough to miss, and a huge key is not hashed.
             cost += self.by_key.collect(&key[..key.len().min(KEY_SIZE_MAX + 1)], &candidate, found);
             for (length, nodes) in self.by_prefix.range(..=key.len()) {
                 cost += nodes.collect(&key[..*length], &candidate, found);

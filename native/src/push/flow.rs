@@ -190,7 +190,8 @@ impl Outlet {
         !self.is_paused && self.socket.is_none_or(|socket| host.is_writable(socket))
     }
 
-    /// Whether a small message can be sent, even if a quota has paused the pushes. Without a socket, a pause may mean either.
+    /// Whether a small message can be sent, even if a quota has paused the pushes. An outlet without a native socket is also
+    /// paused when its connection is full, so there any pause counts as having no space.
     pub fn has_space(&self, host: &impl Host) -> bool {
         self.socket.map_or(!self.is_paused, |socket| host.is_writable(socket))
     }

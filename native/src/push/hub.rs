@@ -128,6 +128,7 @@ pub(super) struct Member {
     news: News,
     /// The ids of this thread's selections (filters) that have new matches to send.
     due: Vec<u64>,
+    /// Set if the thread wants to be woken when the matcher next advances, even without a match.
     pub awaits_progress: bool,
 }
 

@@ -24,7 +24,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard, Weak};
 
-/// The most filters of one client that a record is matched against. Its further filters are evaluated under its own quota.
+/// The most filters of one client that may match the same record. Its further audiences stop collecting, and their cursors scan
+/// the log, which is charged to that client's quota.
 const OVERLAPS_MAX: usize = 32;
 /// `OVERLAPS_MAX` is checked for one in this many records, because the check costs as much as matching.
 const OVERLAP_CHECK_EVERY: u64 = 16;
@@ -63,8 +64,9 @@ pub struct Progress {
     pub next: Offset,
     /// The partition's offsets, as the driver knows them.
     pub ends: Ends,
-    /// The epoch of the last batch read, or the current epoch if the batches before `next` were skipped. A crash can erase
-    /// an epoch that has no batches, and a client that had received records with that epoch would then be told of a truncation.
+    /// The leader epoch that is sent with pushes: that of the last batch read, or the current one if the batches before `next`
+    /// were skipped. The current one is not used always, because a crash can erase an epoch that has no batches. A client that
+    /// had received records with that epoch would then be told of a truncation.
     pub leader_epoch: i32,
     /// The log was truncated.
     pub is_broken: bool,
@@ -84,7 +86,7 @@ struct Pending {
     from: Option<Offset>,
     records: Vec<Selected>,
     cost: usize,
-    /// The bytes that these matches count in the inbox.
+    /// The bytes that these matches count towards their thread's `PENDING_SIZE_MAX`.
     size: usize,
 }
 
@@ -95,7 +97,7 @@ struct Audience {
     /// The client of the audience's first cursor, for the limit `OVERLAPS_MAX`.
     client: u64,
     pending: Pending,
-    /// False once the audience has missed a match. It is then no longer in the filter index.
+    /// False once the audience has missed a match. It is then removed from the *filter index*, which finds a record's audiences.
     is_collecting: bool,
 }
 

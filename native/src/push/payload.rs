@@ -12,7 +12,8 @@ use crate::storage::types::Offset;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// Selected records are sent uncompressed, and 2 KB of compressed data can hold a record of 64 MiB.
+/// The largest record that is sent through a filter. Such records are sent uncompressed, and without a limit 2 KB in the log
+/// could become a push of 64 MiB.
 pub const RECORD_SIZE_MAX: usize = 8 << 20;
 /// A timestamp this far from the epoch is sent as none. A JavaScript client could otherwise not decode the records beside it.
 pub const TIMESTAMP_LIMIT: u64 = 1 << 52;
@@ -23,7 +24,7 @@ const SELECTED_PUSH_SIZE: usize = 32 << 10;
 
 #[derive(Debug)]
 pub enum Bytes {
-    /// One slice for each batch. They are leased only until the pushes of the current run have been sent.
+    /// One slice for each batch in the log's circular buffer. They may be overwritten once the current pushes have been sent.
     Ring(Vec<SharedSlice>),
     Owned(Vec<u8>),
 }

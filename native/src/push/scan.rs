@@ -9,7 +9,7 @@
 //! - `CatchUp`: to one subscriber that is behind the matcher. Its *selection* is its filter, and its *cursor* is its position.
 //! - `Latest`: to a lookup or a table, which want only the latest record of each key.
 //! - `History`: to a request for the last records of a range.
-//! - `Follow`: to a *view*, the node's copy in memory of the latest record of each key.
+//! - `UpdateView`: to a *view*, the node's copy in memory of the latest record of each key.
 
 use super::filter::{Candidate, Selection};
 use super::history::History;
@@ -43,7 +43,7 @@ pub struct Chunk {
     pub leader_epoch: i32,
     /// Compaction has removed tombstones below this offset.
     pub purged_below: Offset,
-    /// See `Partition::replaced_below`.
+    /// Compaction may have removed a record because a later one, below this offset, replaces it.
     pub replaced_below: Offset,
 }
 

@@ -66,7 +66,8 @@ impl<'bytes> Record<'bytes> {
         Self { offset: Offset(0), timestamp: 0, key: Some(key), value: None, body: &[], headers: &[] }
     }
 
-    /// The key as a table has it. One that is too large to send is cut off, but still matches the same filters.
+    /// The key under which a table stores the record. A key that is too large to send is cut to one byte more than the longest
+    /// key that a filter can name, so it still matches the same filters.
     #[must_use]
     pub fn row_key(&self) -> Option<&'bytes [u8]> {
         self.key.map(|key| if key.len() > RECORD_SIZE_MAX { &key[..=KEY_SIZE_MAX] } else { key })

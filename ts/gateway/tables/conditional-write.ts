@@ -146,6 +146,7 @@ class ConditionalWrite {
   *run(done: (outcome: Outcome) => void): Steps {
     const { clock, leaders } = this.#operations;
     const { topic, topicId = topic.topicId, ifOffset, requests, isAbandoned } = this.#request;
+    // The topic has been recreated since the client read the key, so the condition's offsets refer to another log.
     if (topicId !== topic.topicId) return done(failed(this.#storedFrom === undefined ? { error: 'conflict' } : isForgotten));
     // The record is normally appended at once. The key is read first in three cases: the condition is "no value" and has no
     // position yet, an earlier attempt may have been stored, or the topic's keys expire, which the store cannot see.
@@ -248,6 +249,8 @@ class ConditionalWrite {
     );
     if (result.ok) return ok({ ...(result.value as StoredBatch), partition });
     if (inDoubt.includes(result.error.error)) this.#storedFrom ??= position ?? keyCondition.offset + 1;
+    // `offset-conflict` is the store's refusal. It becomes a temporary error, so that `run` looks the key up (invariant 1). The
+    // client sees `isBusy` only if the store keeps refusing although the key's committed state meets the condition.
     return result.error.error === 'offset-conflict' ? failed(isBusy) : result;
   }
 }

@@ -188,6 +188,7 @@ class Page {
     while (this.#lanes.length > 0 && !(this.#isFull && this.#hasOlder) && this.#read.isWanted()) {
       const lane = this.#lanes.at(-1) as Lane;
       const { next } = lane;
+      // The scan reports a record that is too large to send with a size above any limit.
       if (next !== undefined && !next.isKept && next.size > 2 * filterLimits.recordSizeMax) {
         const message = `the record at offset ${next.offset} of partition ${lane.pass.partition} has more than ${filterLimits.recordSizeMax} bytes; read it with a consumer that starts at that offset`;
         return { error: 'limit-exceeded', message };
@@ -241,17 +242,21 @@ class Page {
     const progress = yield* this.#run(scan, pass, until);
     if (!progress.ok) return progress.error;
     const { from, next, scannedSize } = progress.value;
+    // The scan stopped early because the window had too many bytes. Its result is dropped, and a smaller window is tried.
     if (next < until) lane.window = Math.ceil(Math.min(next - from, lane.window) / 4) || 1;
     else {
       lane.matches = [...scan.matches()];
       const [first] = lane.matches;
       lane.unread = first?.isKept === false ? first.offset + 1 : from;
+      // The next window has twice the offsets whose matches were kept, if some did not fit. Otherwise it grows 4 times, or 16
+      // times after no match, but not beyond about `windowSize.target` bytes.
       const growth = first?.isKept === false ? 2 : Math.min(first === undefined ? 16 : 4, windowSize.target / scannedSize);
       lane.window = 1 + Math.floor(growth * (until - lane.unread));
       for (const { size, isKept } of lane.matches) this.#keptSize += isKept ? size : 0;
       this.#read.hold(this.#keptSize);
       if (first === undefined && scannedSize >= windowSize.long && lane.before > 0) yield* this.#bound(lane, progress.value);
     }
+    // A partition's first window does not count against the budget.
     if (previous === undefined) return undefined;
     this.#spent.scannedSize += scannedSize;
     this.#spent.durationMs += leaders.clock.monotonicMs() - startedMs;

@@ -169,6 +169,8 @@ class KeySearch {
     if (known === null || expiredBelow === undefined) return failed(askAgain);
     const { latest, highWatermark } = known;
     const logStart = Math.max(known.logStart, expiredBelow);
+    // `latest.end` is the offset from which the key has no record. No search is needed if all its records are deleted or expired,
+    // or if the map names a committed one.
     const isKnown = latest.end <= logStart || (latest.kind !== 'unknown' && latest.end <= highWatermark && writeId === undefined);
     this.#ports.count(isKnown ? 'known' : 'searched');
     this.#position = highWatermark;
@@ -245,6 +247,8 @@ class KeySearch {
     // `#position` has not been lowered yet and equals the high watermark, so the filter keeps just the aborted ranges.
     const last = yield* this.#scan(from, until, { uncommitted: uncommitted?.filter(({ end }) => end < this.#position) ?? [] });
     if (!last.ok || last.value === undefined) return last;
+    // The store could not list the transactions, because there are too many or it would have to read a file. So it is unknown
+    // whether the record that was found has committed.
     if (uncommitted === null) return failed(hiddenByTransaction(this.#led.partition, from));
     // The second scan skips open transactions too, so `found` is the key's last committed record in the range.
     const found = yield* this.#scan(from, until, { uncommitted });

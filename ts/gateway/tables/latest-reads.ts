@@ -112,13 +112,14 @@ export class LatestReads {
       if (end.kind === 'rejected') return 'missed-tombstones';
       if (end.kind === 'failed' && end.failure === overQuota) return overQuota;
       if (isAtFollower(routed)) {
-        // Only a broken follower is avoided from now on. One that merely lags is used again, because a change of replica can make
-        // `PartitionPass.accepts` fail.
+        // Only a broken follower is avoided from now on. One that merely lags is used again, because a pass that changes replicas
+        // may be unable to rule out a missed tombstone, and must then start again.
         const isBroken =
           end.kind === 'failed'
             ? !isLeaderFailure(end.failure) && end.failure.error !== 'overloaded'
             : end.offsets.logStart > end.from;
         if (isBroken) all.followerReads.avoid(routed);
+        // This skips no offset. It only drops the follower's unread batches, so that the scan can continue on the leader.
         scan.skipTo(0, 0);
       } else if (end.kind === 'failed') return end.failure;
       else if (end.kind === 'no-batches') {

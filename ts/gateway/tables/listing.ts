@@ -67,8 +67,8 @@ function* readPage(tables: Tables, read: TopicRead<Listing>, request: ListingReq
   });
   return yield* waitFor<Outcome>((done) => {
     const onFailed = (failure: Failure) => done(failed(failure));
-    // A table with `hidesPast` gets no value that was replaced before it opened. So it cannot be sent rows that were encoded for
-    // another table before this request.
+    // `hidesPast` keeps the table from reusing rows that were encoded for another table before this request, and may be outdated.
+    // A table may overdraw its credit (the bytes that it may send) by one message, so 1 byte gets one message at a time.
     const open = { id: tableId, topic, selection: newSelection(read.filter), credit: 1, hidesPast: true, onFailed };
     const failure = tables.open({ ...open, checkpoint: new Uint8Array() }, owner);
     if (failure !== undefined) return onFailed(failure);

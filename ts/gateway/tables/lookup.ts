@@ -89,6 +89,8 @@ function* findLatest(tables: Tables, read: TopicRead<KeyState>, request: LookupR
     const topic = leaders.routing.topic(request.topic);
     if (topic === undefined) return failed({ error: 'unknown-topic' });
     if (!topic.rules.isStateTopic) return yield* new ScanOfPartitions(read, request).run();
+    // A client that has overdrawn its quota waits before the leader is asked. `true` checks its request time as well as its
+    // bytes.
     const isInDebt = request.flow.quota?.mayPush(true) === false;
     const outcome = isInDebt ? failed(overQuota) : yield* askLeader(tables, read, topic, request);
     if (outcome === undefined) continue;

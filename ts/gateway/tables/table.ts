@@ -57,17 +57,28 @@ export class Table implements OpenSubscription, CursorEventTarget {
   readonly id: number;
   readonly selection: Selection;
   readonly nativeId: number;
+  /** A table's messages always carry its `id`, so a connection may have other subscriptions to the same topic. */
   readonly isTagged = true;
+  /** Set for a table, which needs only the right to read current rows. A stream also reads replaced records. */
   readonly isCurrentOnly: boolean;
+  /** An ordinary subscription has a position in each partition. A table follows the view instead. */
   readonly partitions = noPartitions;
   readonly #view: TopicView;
   readonly #owner: ConnectionSubscriptions;
   readonly #stepQueue = runningQueue();
   readonly #onFailed: TableRequest['onFailed'];
   readonly #release: (() => void) | undefined;
-  /** The partition that was read last. A backfill reads one after the other. */
+  /**
+   * Tracks the reads of the partition that was read last. A backfill reads one partition after the other. If compaction may have
+   * removed a tombstone before these reads got to it, the client would keep a deleted key. The `PartitionPass` detects that, the
+   * read ends with `missed-tombstones`, and the partition is read again from its start.
+   */
   #pass: PartitionPass | undefined;
-  /** A scan of the partition of `#pass` that must read further before its rows are known to be current. */
+  /**
+   * A scan is the Rust object that collects one page. With `hidesPast`, a page cannot be sent as soon as it is full. Say it has
+   * key `a` from offset 10, and the range ends at 1000. A record at 900 may replace that row, so the scan must first check the
+   * rest of the range. If that takes several reads, the scan is kept here between them.
+   */
   #unfinished: NativeScan | undefined;
   #isSyncWaiting = false;
 
@@ -110,6 +121,8 @@ export class Table implements OpenSubscription, CursorEventTarget {
     const { leaders, cursors } = this.#owner.ports;
     if (this.#isSyncWaiting) return;
     this.#isSyncWaiting = true;
+    // This makes the node ask the partitions' leaders for their offsets. `inRound` usually calls back at once. But if visitors
+    // (clients with limited tokens) send many such requests, it delays theirs and starts them together, to share the calls.
     leaders.inRound(() => {
       this.#isSyncWaiting = false;
       if (this.#isOpen()) cursors.change().syncTable(this.nativeId);
@@ -160,7 +173,10 @@ export class Table implements OpenSubscription, CursorEventTarget {
     return queryOf(ranked) ?? filter.keys;
   }
 
-  /** Returns the unfinished scan, unless its partition has been given up or the log start has passed its page. */
+  /**
+   * Returns the unfinished scan if it is still of use for `next`, the range that Rust wants now. Otherwise it closes the scan.
+   * Rust may have moved to another partition because the scan's is unavailable, or retention may have deleted the page's records.
+   */
   #takeUnfinished(next: { readonly partition: number; readonly from: number } | undefined): NativeScan | undefined {
     const scan = this.#unfinished;
     this.#unfinished = undefined;
@@ -169,8 +185,8 @@ export class Table implements OpenSubscription, CursorEventTarget {
   }
 
   /**
-   * Reads one page of a backfill or a ranking. If Rust names no ranges, the table was only waiting for memory to send with, and
-   * nothing is read.
+   * Reads one page of a backfill or a ranking. Rust also asks for a page when the thread's sockets have too many bytes queued,
+   * because `#read` waits until there is room. It then names no ranges, and nothing is read.
    */
   *#readPage(sizeMax: number): Steps<LatestEnd> {
     const { native } = this.#owner.ports.cursors;
@@ -183,11 +199,13 @@ export class Table implements OpenSubscription, CursorEventTarget {
       const pass =
         this.#pass !== undefined && this.#pass.partition === partition ? this.#pass : new PartitionPass(partition, logStart);
       const scan = resumed ?? native.scanForTable(this.nativeId, from, until, sizeMax - rowsSize);
+      // A resumed scan whose page is full only has to look for later records of that page's keys.
       const pageKeys = resumed && queryOf(resumed.resume());
       resumed = undefined;
       this.#pass = pass;
-      // Several tables share the reads of a ranking, so this one may not have made the first. `PartitionPass` accepts any read at
-      // or below its log start, so setting that to `until` turns off its check for missed tombstones.
+      // The check for missed tombstones needs to see every read of the partition from its log start on. The tables that share a
+      // ranking take turns to read, so this one may have seen only some. `PartitionPass` accepts any read that starts at or below
+      // its `logStart`, so setting that to `until` turns the check off.
       pass.logStart = isRanked ? until : logStart;
       try {
         const query = { topic: this.name, keys: pageKeys ?? keys, pass, sizeMax, isWanted: this.#isOpen };
@@ -198,7 +216,8 @@ export class Table implements OpenSubscription, CursorEventTarget {
         this.#owner.flow.quota?.chargeSent(0, progress.scannedSize);
         if (end === 'missed-tombstones') native.restartRange(this.nativeId);
         else if (progress.isUnfinished) {
-          // The rows of earlier partitions are sent first, which bounds the memory.
+          // If this call has already collected rows from earlier partitions, they are sent first, and the scan is dropped and
+          // repeated later. The table thus never holds both.
           if (rowsSize === 0) this.#unfinished = scan;
           return end;
         } else rowsSize += native.addRows(this.nativeId, partition, scan, pass.logStart > from ? pass.logStart : undefined);

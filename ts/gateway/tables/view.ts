@@ -202,7 +202,8 @@ export class TopicView implements CursorEventTarget {
     if (topic === undefined) this.close({ error: 'unknown-topic', message: `topic '${this.name}' was deleted` });
     // A longer TTL brings back rows that the view has dropped.
     else if (topic.topicId !== this.topicId || topic.keyTtlMs !== this.#keyTtlMs) this.close();
-    // Some clients may not see replaced values of a state topic. That is decided when a table opens, so all must open again.
+    // In a state topic (`rules.isStateTopic`), some clients may not see replaced values. That is decided when a table opens, so
+    // all must open again if the setting changes.
     else if (topic.rules.isStateTopic !== this.#isStateTopic) this.close();
     else if (this.isHost) {
       this.#checkLogs(topic);
@@ -244,8 +245,8 @@ export class TopicView implements CursorEventTarget {
     this.#outageSinceMs = ends?.offsets.includes(-1) ? (this.#outageSinceMs ?? nowMs) : undefined;
     if (nowMs < (this.#outageSinceMs ?? Number.NEGATIVE_INFINITY) + outage.msMin)
       return void leaders.clock.after(outage.retryMs, () => this.ports.runBarrier(this));
-    // A mirror's barrier may be dated back by `staleMs`. Rust has no times before the start of the process, so in the first 2 s
-    // the barrier waits.
+    // `#backdate` may date a mirror's barrier back by `staleMs`. Rust's times are unsigned and count from the start of the
+    // process, so during the first 2 s that would be negative, and the barrier waits.
     if (ends?.topic.isMirror && nowMs < staleMs)
       return void leaders.clock.after(staleMs - nowMs, () => this.ports.runBarrier(this));
     const current = leaders.routing.topic(this.name);

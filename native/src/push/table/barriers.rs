@@ -92,7 +92,7 @@ impl Barriers {
         (self.started.current_ms, self.started.source_ms) = (current_ms, source_ms);
     }
 
-    /// Takes the ends of the barrier that started last, apart from those that the view has reached already.
+    /// Makes the barrier that started last pending. `ends` has only the partitions in which the view must still read further.
     pub fn set_ends(&mut self, ends: FxHashMap<u32, Offset>, unavailable: Vec<u32>) {
         self.pending.truncate(1);
         self.pending.push(Pending { barrier: self.started, ends, unavailable });

@@ -8,6 +8,9 @@
 //! selection's keys in order. It is made in two steps: `Draft::read` copies the rows under the view's lock, and `Draft::finish`
 //! compresses them after the lock is released. The page's `Coverage` tells the table where to continue.
 //!
+//! Besides rows, a page can carry a partition's *log start*, its first offset. When retention deletes records, the view drops
+//! their rows without a tombstone. A log start of 500 tells the client to drop its own rows below offset 500 too.
+//!
 //! Encoding the same rows for each client would be wasteful. Say 1,000 tables with one selection are at sequence number 40. Each
 //! asks for `Query::Changes(40)`. The first makes the page, and the other 999 find it in the thread's `PageCache`. The view may
 //! have moved on meanwhile. That is harmless, because a table advances only to the position of the page that it has sent.
@@ -78,7 +81,8 @@ impl Place {
 pub enum Query {
     /// Visits the view's changes, oldest first. It is cheaper if there are few.
     Changes(Sequence),
-    /// Visits the selection's keys in order. It is cheaper if those are few, and it also reaches a key that changes constantly.
+    /// Visits the selection's keys in order. It is cheaper if those are few. A table that cannot keep up needs it too: each write
+    /// moves a key to the end of the changes, so `Changes` might never get as far as a key that is written all the time.
     Scan(Wanted, Place),
     /// Reads the newest records for a stream. The number is the sum of the log starts. It changes when records are deleted, so
     /// that a cached page with those records is not found again.
@@ -138,8 +142,11 @@ impl Draft {
         draft
     }
 
-    /// Returns false if the page is full. A key's rows are sent together, so that a tombstone always reaches the value that it
-    /// hides.
+    /// Counts one key, and adds its rows if `is_wanted`. Returns false if the page is full.
+    ///
+    /// A key has one row for each partition that it was written to, and the client shows the newest. Say `a` has a value in
+    /// partition 0, and a later tombstone in partition 1. With only the value, the client would show a deleted key. So all rows
+    /// of a key go into the same page.
     fn visit(&mut self, rows: &[Row], is_wanted: bool) -> bool {
         self.visit_encoded(rows.iter().map(|row| &*row.encoded), is_wanted)
     }
@@ -155,6 +162,7 @@ impl Draft {
 
     fn add_changes(&mut self, view: &View, filter: &Filter, since: Sequence) {
         assert!(since >= view.forgotten(), "the view has every change that the table lacks");
+        // `recent` is set in a view for streams. `full_at` is the change that filled the page, if any did.
         let full_at = if let Some(recent) = view.recent() {
             recent.changes_after(since, filter).find(|(_, row)| !self.visit_encoded([*row], true)).map(|(sequence, _)| sequence)
         } else {
@@ -176,7 +184,9 @@ impl Draft {
             self.covers.place = place;
             return None;
         }
-        // These come last, because a row that is removed during the scan may have replaced one that the client has.
+        // The log starts go into the last page, because they can advance during the scan. Say the client has key `z` from offset
+        // 10, and the view has it from 20. If the log start moves to 30 before the scan gets to `z`, the view drops that row, and
+        // only the new log start removes the client's.
         match wanted {
             Wanted::Values => {}
             Wanted::ChangedAfter(since) => view.write_log_starts(Some(*since), &mut self.body),
@@ -191,6 +201,7 @@ impl Draft {
         let compresses = may_compress && body.len() >= COMPRESSED_SIZE_MIN;
         let cost = covers.visited.count + body.len() / if compresses { COMPRESSED_BYTES_PER_COST } else { BYTES_PER_COST };
         let compressed = compresses.then(|| compress_rows(&body)).filter(|compressed| compressed.len() < body.len());
+        // A `Payload` usually holds record batches. Rows have no use for its offsets and leader epoch.
         let payload = Rc::new(Payload::owned(Offset(0), Offset(0), -1, compressed.unwrap_or(body)));
         (Page { payload, covers, read_ms }, cost)
     }
@@ -198,6 +209,7 @@ impl Draft {
 
 /// Visits the filter's keys until `visit` returns false, and then returns where to continue.
 pub fn visit_keys(view: &View, filter: &Filter, from: &Place, mut visit: impl FnMut(&Key, &[Row]) -> bool) -> Option<Place> {
+    // A filter without keys selects all of them, as the empty prefix does.
     let all = [Box::default()];
     let (prefixes, keys) = filter.keys.as_ref().map_or((&all[..], &[][..]), |set| (set.prefixes(), set.keys()));
     for (term, bytes) in prefixes.iter().chain(keys).enumerate().skip(from.term) {
@@ -216,6 +228,7 @@ pub fn visit_keys(view: &View, filter: &Filter, from: &Place, mut visit: impl Fn
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct PageName {
     pub view: ViewId,
+    /// The view's version, which rises when all its tables must load again.
     pub version: u64,
     pub selection: u64,
     pub query: Query,
@@ -232,6 +245,8 @@ pub struct PageCache {
 }
 
 impl PageCache {
+    /// Returns the cached page unless it is too old. That includes a page after which the view has dropped (*forgotten*) changes,
+    /// because a table could not continue from it.
     pub fn get(&self, name: &PageName, view: &View, now_ms: u64) -> Option<Rc<Page>> {
         let is_usable = |Page { covers: Coverage { position, .. }, read_ms, .. }: &Page| {
             position.sequence >= view.forgotten()

@@ -168,8 +168,9 @@ impl RecentRecords {
         Box::new(sequences.into_iter().rev())
     }
 
-    /// Returns up to `count + 1` matches, newest first, and the number of records that were visited. The matches have the order
-    /// of ts/gateway/tables/history.ts, in which a record's time is at most that of the next match in its partition.
+    /// Returns up to `count + 1` matches, newest first, and the number of records that were visited. A match is (time, partition,
+    /// sequence number). Its time is its timestamp, lowered if need be to that of the partition's next match, so that each
+    /// partition stays in offset order. Timestamps 5, 9, 7 thus count as 5, 7, 7. ts/gateway/tables/history.ts does the same.
     fn rank(&self, view: &View, filter: &Filter, count: usize, from_ms: i64) -> (Vec<(i64, u32, Sequence)>, usize) {
         let (mut times, mut visited_count) = (vec![i64::MAX; view.offsets().count()], 0);
         let mut ranked = BinaryHeap::<Reverse<(i64, u32, Sequence)>>::new();
@@ -202,7 +203,8 @@ impl RecentRecords {
         now_ms: i64,
     ) -> (Vec<u8>, usize) {
         let from_ms = if window_ms == 0 { i64::MIN } else { now_ms - window_ms };
-        // The rank above which no partition can have a record that is not in memory.
+        // Partitions that are only partly in memory may have older matches in the log. `floor` is the highest (time, partition)
+        // that such a match could have. Only the matches at or above it are certainly among the newest.
         let partial = self.suffixes.iter().filter(|(partition, suffix)| suffix.start > view.log_start(**partition));
         let bounds = partial.map(|(partition, suffix)| {
             let bound_ms = if window_ms == 0 { suffix.start_timestamp } else { suffix.older_timestamp_max };

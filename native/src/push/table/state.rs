@@ -43,15 +43,16 @@ use std::sync::Arc;
 /// A table or a view becomes live below this lag. The gap to the lag at which it becomes stale keeps it from flapping.
 pub const LIVE_BELOW_MS: u64 = 1000;
 pub const STALE_ABOVE_MS: u64 = 2000;
-/// A table that waits for its client is checked only with each heartbeat, so it becomes stale at a smaller lag.
+/// A live table becomes stale once it has had unsent changes for this long. That is less than `STALE_ABOVE_MS`, because a table
+/// that waits for a slow client is checked only when its connection's heartbeat is sent.
 const BLOCKED_MS_MAX: u64 = 1500;
-/// A table that has not reached the view's last change for this long scans its keys instead. A key that changes all the time is
-/// always among the last changes, and would never be sent.
+/// A table that has not reached the view's last change for this long scans its keys instead. Each write moves a key to the end of
+/// the view's changes, so the table might never get as far as a key that is written all the time.
 const CHASE_MS_MAX: u64 = 500;
 const CHECKPOINT_SIZE_MIN: usize = 64 << 10;
 const CHECKPOINT_EVERY_MS: u64 = 10_000;
 const RANGES_MAX: usize = 128;
-/// As a log start, this makes the client forget a whole partition.
+/// A page can carry a partition's log start, and the client then drops its rows below that offset. This value drops them all.
 const OFFSET_MAX: u64 = (1 << 53) - 1;
 
 enum State {
@@ -143,7 +144,7 @@ struct Backfill {
     is_load: bool,
     /// Set if compaction may have removed a record because one after `until` replaces it. The backfill would then lack that key.
     is_overtaken: bool,
-    /// The client knows the log starts up to this change.
+    /// The client has been sent the partitions' log starts as they were at this change.
     trimmed_at: Sequence,
     /// What TypeScript has read for the next page.
     body: Vec<u8>,
@@ -161,7 +162,7 @@ pub struct BackfillRange {
 enum SyncRequest {
     NotAsked,
     AwaitsBarrier,
-    /// The topic is a mirror, which must first have its source's writes up to this time.
+    /// If the topic is a mirror of one in another cluster, it must first have that source's writes up to this time.
     AwaitsSource(u64),
     /// The client gets `is_synced` once the table has reached `goal`.
     AwaitsRows,
@@ -265,6 +266,7 @@ impl Table {
         self.hide_past();
     }
 
+    /// Whether TypeScript's reads must leave out tombstones, and the values that later records of the range replace.
     pub fn reads_current_only(&self) -> bool {
         self.past_until.is_some() && matches!(&self.state, State::Backfilling(backfill) if backfill.is_load)
     }
@@ -404,8 +406,9 @@ impl Table {
             }
             return;
         }
-        // A table that has joined an older ranking is at a position before its own start. The log from there would show it the
-        // past.
+        // The view has dropped changes that the table lacks. A backfill can read them from the log, but not if the table hides
+        // the past and is still before `past_until`, as it can be after sharing another table's older ranking. It would get
+        // replaced values, so it loads again.
         if since < forgotten && (view.is_complete() || self.past_until > Some(since)) {
             self.start_load(view, None, now_ms);
         } else if since < forgotten {
@@ -493,7 +496,8 @@ impl Table {
         }
         let State::Backfilling(backfill) = &mut self.state else { return Vec::new() };
         self.lacks_partition |= backfill.unread.skip_unavailable(view);
-        // A record that is skipped below may have replaced a row that the client has.
+        // The ranges skip records that retention has deleted. One of those may have replaced a row that the client has, so the
+        // client is sent the new log starts, which make it drop that row.
         view.write_log_starts(Some(std::mem::replace(&mut backfill.trimmed_at, view.head().sequence)), &mut backfill.body);
         self.held.as_ref().map_or_else(|| backfill.unread.ranges(view, false), |_| Vec::new())
     }
@@ -515,9 +519,10 @@ impl Table {
         size
     }
 
-    /// A tombstone may have been missed, so the first range's partition is read again from its beginning.
+    /// Reads the first range's partition again from its beginning, because compaction may have removed a tombstone before the
+    /// backfill got to it. The client first drops its rows of that partition.
     pub fn restart_range(&mut self) {
-        // Only a load can read the beginning without showing the past.
+        // A backfill filters out replaced values only if it is a load. So a table that hides the past starts a new load instead.
         if self.past_until.is_some() && matches!(&self.state, State::Backfilling(backfill) if !backfill.is_load) {
             (self.state, self.load) = (State::Opening(Box::default()), Load::Running);
         }

@@ -10,8 +10,10 @@
 //! - A *barrier* asks the leaders where their logs end, and is *reached* once the view has read that far. The view is *fresh*
 //!   while its last barrier is recent. A table that keeps up with a fresh view is *live*, and any other is *stale*.
 //! - A *backfill* reads rows from the log, in TypeScript, because the view has no memory for them.
-//! - An *outlet* is a client's connection, and *credit* is the bytes that the client is ready to receive. A `Pass` is one call of
-//!   `Cursors::run`, with its budget of work. *Costs* are in the units of that budget.
+//!
+//! A page is sent to an *outlet*, which is a client's connection. It needs *credit*, the bytes that the client is ready to
+//! receive, and *send memory*, the thread's limit on bytes that wait in all its sockets' queues. The event loop calls this code
+//! in *passes* (`Pass`). Each has a budget of work, and a *cost* is an amount of that budget.
 //!
 //! Say an audience has 1,000 idle tables at change 40, and changes 41 and 43 match its selection:
 //!
@@ -53,8 +55,8 @@ const HEARTBEAT_MS: (u64, u64) = (1000, 5000);
 /// Timers are due at multiples of these, so that many share a wake-up.
 const HEARTBEAT_TICK_MS: u64 = 100;
 const INTERVAL_TICK_MS: u64 = 10;
-/// Limits one call of `Cursors::run` to about 300 messages. A barrier takes several iterations of the event loop, so longer calls
-/// would delay it until tables become stale.
+/// Limits one pass to about 300 messages. A barrier takes several iterations of the event loop, so longer passes would delay it
+/// until tables become stale.
 const MESSAGE_COST: usize = 24;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,7 +84,7 @@ struct Audience {
     due: Sequence,
     /// The time before which no further changes are distributed, because of the selection's interval.
     earliest_ms: u64,
-    /// Set if there are changes after `due`, and no table was idle to send them. The next table that becomes idle starts that.
+    /// Set if there are changes after `due`, but no table was idle. `distribute` then runs as soon as one becomes idle.
     has_changes: bool,
     /// If the selection wants only its `last` newest rows, this is the latest search for their keys, which the tables share.
     ranking: Option<Rc<RefCell<Ranking>>>,
@@ -92,7 +94,7 @@ struct Audience {
 struct Member {
     view: Arc<SharedView>,
     id: u64,
-    /// Set if this thread is the host.
+    /// The state that all threads share. Only the host keeps it here, to close the view for all threads when it leaves.
     hub: Option<Arc<Hub>>,
     /// The audiences, by the ID of their selection.
     audiences: FxHashMap<u64, Audience>,
@@ -100,12 +102,13 @@ struct Member {
     waiting: BTreeSet<CursorId>,
     reached_number: u64,
     is_fresh: bool,
-    /// When the last barrier that `poll_view` has seen becomes too old. Tables must catch up with a view that was stale before
-    /// they are live, so a newer barrier counts only once `poll_view` has seen it.
+    /// When the last barrier that `poll_view` has seen becomes too old. The view may have a newer one, but that does not count
+    /// yet: if this thread has stalled, its tables lack changes, and `poll_view` must first tell them to catch up.
     fresh_until_ms: u64,
     /// Set while a `Work::Expire` is scheduled.
     has_timer: bool,
-    /// All tables are woken when one of these changes: `is_fresh`, the view's version, or whether a partition is unavailable.
+    /// All tables are woken when one of these changes: `is_fresh`, the view's version (which rises when all tables must load
+    /// again), or whether a partition is unavailable.
     conditions: (bool, u64, bool),
 }
 
@@ -163,7 +166,7 @@ pub struct Tables {
 }
 
 impl Tables {
-    // Views. TypeScript closes a view only after its tables and the feeds of its partitions.
+    // Views. TypeScript closes a view only after it has closed the view's tables and stopped reading its partitions.
 
     /// Makes this thread a member of a view, which is created if need be. Returns true if this thread is its host.
     pub(in crate::push) fn open_view(&mut self, id: ViewId, name: ViewName, env: &Environment, inbox: &Arc<Inbox>) -> bool {
@@ -197,6 +200,7 @@ impl Tables {
         self.members[&id].view.with(|view| env.hub.views.status_of(view, env.settings.latest_values_size_max))
     }
 
+    /// Notes that the running barrier proves only that the view was current at the earlier time `current_ms`.
     pub fn backdate_barrier(&self, id: ViewId, current_ms: u64, source_ms: Option<u64>) {
         self.members[&id].view.with(|view| view.barriers.backdate(current_ms, source_ms));
     }
@@ -205,8 +209,8 @@ impl Tables {
         self.members[&id].view.with(|view| view.barriers.start(now_ms));
     }
 
-    /// Gives the view the leaders' answers for the running barrier. Returns true if some partitions were waiting for them to know
-    /// where to read. `logs` is a hash that changes when a log may have lost records.
+    /// Gives the view the leaders' answers for the running barrier. Returns true if the view was waiting for them in order to
+    /// skip to the end of some partition. `logs` is a hash that changes when a log may have lost records.
     pub(in crate::push) fn end_barrier(&self, id: ViewId, logs: u64, ends: &[Option<PartitionEnds>]) -> bool {
         self.members[&id].view.with(|view| {
             view.logs = logs;
@@ -247,6 +251,7 @@ impl Tables {
             .insert(id, Entry { table, view, subscription, outlet, number, is_scheduled: false, may_overdraw: false, cost: 0 });
     }
 
+    /// For a client that may read only current rows: it gets nothing that was replaced or deleted before its table opened.
     pub fn hide_past(&mut self, id: CursorId) {
         self.entries.get_mut(&id).expect("the table is open").table.hide_past();
     }
@@ -256,6 +261,8 @@ impl Tables {
         self.entries.get_mut(&id).expect("the table is open").table.first_place = Place::after(key);
     }
 
+    /// Makes the table send every record, and not only each key's latest. Its first load has the records that `first` describes.
+    /// If it has to load again, it sends the newest `later_count`.
     pub fn make_stream(&mut self, id: CursorId, first: Newest, later_count: usize) {
         self.entries.get_mut(&id).expect("the table is open").table.make_stream(first, later_count);
     }
@@ -411,6 +418,8 @@ impl Tables {
             let is_changed = std::mem::replace(&mut member.conditions, conditions) != conditions || has_lapsed;
             (view.members.take_news(member.id), is_changed, view.barriers.confirmed().sequence)
         });
+        // The view may have been stale, or this thread stalled. So tables are live only once they have reached `confirmed`, the
+        // view's last change at its newest barrier.
         let must_catch_up = is_changed && member.is_fresh;
         if is_changed {
             woken.extend(member.audiences.values().flat_map(|audience| &audience.tables));
@@ -574,16 +583,19 @@ fn next_page(
         if matches!(need, Need::Barrier) || view.is_closed {
             return Err(Stop::Barrier);
         }
-        // A backfill's page has already waited, before it was read. Its memory is not counted until it is in the socket's queue.
+        // A backfill's page (`Need::Send`) waited for credit and for its outlet before TypeScript read it, and does not wait
+        // again. Waiting would keep the page in memory that no limit counts.
         let has_waited = *may_overdraw && matches!(need, Need::Send(_));
         if let Some(Err(refusal)) = (!has_waited).then(|| sender.wait_for_turn(pass, !matches!(need, Need::Nothing))) {
             if let Need::Send(page) = need {
+                // `true` says that the wait may be long, so the table keeps the page only if it cannot read it again.
                 table.hold(page, true);
             }
             return Err(Stop::Refused(refusal));
         }
         match need {
             Need::Barrier | Need::Nothing => Ok(Found::Page(None)),
+            // No send memory was free when the pass began. `NeedsRead` makes TypeScript wait for some, even with nothing to read.
             Need::Page(_) if pass.first_room == 0 && !*may_overdraw => Err(Stop::Refused(Refusal::NeedsRead)),
             Need::Read => Err(Stop::Refused(Refusal::NeedsRead)),
             Need::Send(page) => Ok(Found::Page(Some(page))),
@@ -614,6 +626,7 @@ fn next_page(
             *cost += page_cost;
             sender.env.counters.publishes += u64::from(page.payload.size > 0);
             sender.env.counters.published_size += page.payload.size as u64;
+            // The page is cached for the audience's other tables, unless it starts from the offsets of one reconnecting client.
             if audience.tables.len() > 1 && !matches!(name.query, Query::Scan(Wanted::WrittenFrom(_), _)) {
                 pages.insert(name, &page);
             }
@@ -621,6 +634,7 @@ fn next_page(
         }
     };
     let size = page.payload.size;
+    // With `may_overdraw`, the page takes whatever send memory is left, even if that is less than its size.
     let framed_size = (size + FRAME_OVERHEAD).min(if *may_overdraw { pass.room } else { usize::MAX });
     if let Err(refusal) = sender.reserve(pass, size, framed_size, true) {
         table.hold(page, matches!(refusal, Refusal::NeedsRead));

@@ -35,8 +35,9 @@ use std::sync::Arc;
 
 /// The cost of storing or removing a row, in the units of `walk.rs`.
 const ROW_COST: usize = 6;
-/// A selection that has a pending change leaves the filter index after this many further matches, plus one for each of its terms.
-/// Thousands of overlapping selections would otherwise make every record expensive.
+/// Once a selection's member has been woken, further matches tell it nothing. After this many, plus one for each key, prefix or
+/// header in its filter, records are no longer compared with the selection until the member calls `take`. Thousands of
+/// overlapping selections would otherwise make every record expensive.
 const SPARE_MATCHES: usize = 16;
 /// One step of a sweep skips at most this many rows of other partitions.
 const SKIPPED_ROWS_MAX: usize = 32;
@@ -75,7 +76,7 @@ struct Partition {
     trimmed_at: Sequence,
     /// Rows up to this change are from a log that was truncated.
     cleared_at: Sequence,
-    /// The partition has no rows up to this change. `None` until it has had one.
+    /// Where `sweep` continues: the partition has no rows up to this change. `None` until it has had a row.
     swept: Option<Sequence>,
     /// Below this offset, compaction or the view may have dropped tombstones.
     tombstones_from: Offset,
@@ -347,8 +348,9 @@ impl View {
         cost + ROW_COST + size / BYTES_PER_COST
     }
 
-    /// The size of a partition's records is not known before some are read. Say its history is offsets 1000 to 2000, and the
-    /// first 30 fill its share of the memory. The view then goes on at 1970. No stream has loaded yet, so none misses a record.
+    /// Skips ahead in a view for streams if a partition's history turns out to be too large, which is not known before some of it
+    /// is read. Say the history is offsets 1000 to 2000, and the first 30 fill the partition's share of the memory. The view then
+    /// goes on at 1970, to keep the last 30. No stream has been sent records yet, so none misses one.
     fn shorten_history(&mut self, partition: u32) {
         let state = &mut self.partitions[partition as usize];
         let (Some(History { from, until, free_size: 0 }), Some(recent)) = (state.history, &mut self.recent) else { return };
@@ -377,7 +379,8 @@ impl View {
         let Record { offset, timestamp, .. } = *record;
         self.rows.insert(key, Row { sequence, partition, offset, timestamp, is_tombstone: record.value.is_none(), encoded });
         self.deleted_at = if record.value.is_none() { sequence } else { self.deleted_at };
-        // While the view loads, a tombstone may yet have to hide a value of a partition that comes later.
+        // Each new tombstone may push out the oldest, but not while the view loads. A partition that is not read yet may have an
+        // older value of the same key, and without the tombstone the key would reappear.
         if record.value.is_none()
             && !self.is_loading()
             && let Some(Row { partition, offset, .. }) = self.rows.forget_tombstone(self.memory_size / MEMORY_PER_TOMBSTONE)
@@ -411,7 +414,8 @@ impl View {
     /// true if some partitions were waiting for it to know where to continue.
     pub fn set_ends(&mut self, ends: &[Option<PartitionEnds>]) -> bool {
         let has_waiting = self.partitions.iter().any(|state| state.skips_to_end);
-        // A stream needs all records of a partition that is added after its load.
+        // A view for streams starts near the ends of the partitions that exist at its first barrier. It reads a partition that is
+        // added later from its start, because open streams need all its records.
         let skips_to_end = self.recent.is_some() && self.partitions.is_empty();
         self.partitions.resize_with(ends.len().max(self.partitions.len()), || Partition { skips_to_end, ..Partition::default() });
         let history_count = (HISTORY_COUNT / ends.len().max(1) as u64).max(PARTITION_HISTORY_COUNT_MIN);
@@ -444,7 +448,7 @@ impl View {
     pub fn trim(&mut self, mut log_starts: Vec<(u32, Offset)>) {
         log_starts.retain(|(partition, log_start)| *log_start > self.log_start(*partition));
         if !self.is_complete() && !log_starts.is_empty() {
-            // Any table may have backfilled one of those rows.
+            // Any table may have read one of the deleted rows from the log, so all are woken to send the new log starts.
             let selections: Vec<u64> = self.watches.by_selection.keys().copied().collect();
             selections.into_iter().for_each(|selection| self.watches.mark(selection, &self.head, &mut self.members));
             self.head.sequence.0 += 1;
@@ -537,8 +541,9 @@ impl View {
             // Without a thread, the rows are freed here.
             drop(std::thread::Builder::new().name("view-drop".to_owned()).spawn(move || drop(rows)));
         }
-        // A view that is loading or lacks a partition has history to read, which is of no use now. An unfinished sweep can no
-        // longer tell which tables it concerns.
+        // If the view is still loading, or a partition is unavailable, it has old records left to read and now no room for them.
+        // If a sweep is unfinished, the rows that said which tables to wake are gone. In each case the view skips to the ends of
+        // the logs, and all tables load again.
         if self.is_loading() || !self.barriers.unavailable().is_empty() || !self.unswept.is_empty() {
             self.partitions.iter_mut().for_each(|state| state.skips_to_end = true);
             self.restart_tables();

@@ -131,6 +131,7 @@ impl ProducerState {
     /// be written, because it replaces whatever has the other name.
     #[must_use]
     pub fn is_spill_due(&self, count: usize, offset: i64, may_start_file: bool) -> bool {
+        // Batches from `history_start` on may still be truncated.
         let below = offset.min(self.history_start);
         let idle =
             self.producers.unsaved().filter(|(_, producer)| producer.is_none_or(|producer| producer.last_offset() < below));
