@@ -87,7 +87,10 @@ export interface GatewaySubsystemOptions {
 
 /** How long a drain waits for outstanding responses. */
 const drainMs = 10_000;
-/** Batches too large for a ring may use at most 1/`largeShare` of the memory for waiting requests. */
+/**
+ * Batches reach a shard through a ring, a queue in shared memory. Those too large for it go by message, and may use at most
+ * 1/`largeShare` of the memory for waiting requests.
+ */
 const largeShare = 2;
 
 /** A gateway running on this thread, with its listeners and its links to all shards. */
@@ -284,7 +287,7 @@ export class GatewaySubsystem {
 
   #clientRejection(): Failure | undefined {
     if (!this.#isStarting) return this.#clock.monotonicMs() < this.#leaseEndMs ? undefined : leaseExpired;
-    // This goes to clients that have not logged in, and the reasons name other nodes.
+    // With security on, the reasons are withheld: they name other nodes, and this error goes to clients that have not logged in.
     const reasons = this.#settings.authorization === undefined ? this.#health.reasons.join('; ') : '';
     return { error: 'no-controller', message: reasons || 'the node is starting; its log has the details' };
   }

@@ -73,7 +73,8 @@ export function openStorage(config: BrokerConfig, shardsCount: number, clock: Cl
   const open: Open = (path, shards, catalog) => {
     const place = { data: path, shards, nodeShards: shardsCount, ...(catalog && { catalog }) };
     let opened = openDirectory(config, clock, place);
-    // A node that does not start serves no consumer, so recovery may take the space that is held for them.
+    // The node keeps placeholder files, so that consumers can commit offsets on a full disk. A node that does not start serves no
+    // consumer, so those files are deleted one by one until recovery has enough space.
     while (!opened.ok && opened.error.message.includes(noSpaceText) && consumerReserve(path).releasePart())
       opened = openDirectory(config, clock, place);
     if (!opened.ok) return opened;

@@ -127,8 +127,8 @@ const commandsThatCreateFiles: ReadonlySet<string> = new Set<keyof GatewayComman
 ]);
 
 /**
- * A doorbell is destroyed with its last reference, but threads open doorbells by ID. These references keep them alive until
- * the process exits.
+ * A *doorbell* is an eventfd that wakes a data thread. It is destroyed with its last reference, but threads open doorbells by ID.
+ * These references keep them alive until the process exits.
  */
 const keepAlive: unknown[] = [];
 
@@ -161,7 +161,7 @@ export class Node {
   readonly #tls: NodeTls;
   #addresses: NodeAddresses | undefined;
   readonly #health: HealthMonitor;
-  /** Runs only on a secured node that can have peers. */
+  /** Refuses clients once this node's users and ACLs may be stale. Runs only on a secured node that can have peers. */
   readonly #lease: MetadataLease;
   #broadcastLeaseEndMs = 0;
   readonly #shardFailures: ShardFailures;
@@ -660,7 +660,9 @@ export class Node {
     if (this.#logDedup.isNew(topic, error)) this.#log.warn({ failure }, `${feature} are unavailable: could not create ${topic}`);
   }
 
-  /** Hands over visitors and leaderships, completes requests in flight, disconnects clients, checkpoints and releases the data. */
+  /**
+   * Hands clients and leaderships to other nodes, completes requests in flight, disconnects, checkpoints and releases the data.
+   */
   async stop(reason: string): Promise<readonly string[]> {
     this.#health.drain();
     await Promise.all(this.#threads.map((thread) => thread.call.handOverClients(reason, reconnectAfterMs)));
@@ -685,7 +687,7 @@ export class Node {
     await this.#records.close();
     await this.#history.stop();
     for (const { path, directory } of this.#storage.drives) {
-      // A run that never became ready has not made up for a crash before it.
+      // A run that never became ready may not have told the controller of an earlier crash, which a clean stop would then hide.
       if (problems.flat().length === 0 && this.#addresses !== undefined) recordCleanStop(path, directory);
       // Remove the file before releasing the lock, after which it could belong to another node.
       removeNodeFile(path, this.#log);

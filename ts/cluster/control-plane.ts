@@ -4,6 +4,9 @@
 // Every change takes one path. A node sends a command, such as "create the topic orders", to the controller. The controller
 // turns it into records and commits them to the metadata log with Raft. Every node applies that entry to its *image*, the
 // metadata in memory. It then *publishes* the entry: it tells its shards and gateways what has changed for them.
+//
+// A *shard* is the storage half of a data thread. A *gateway* is the half that serves clients, and its *view* is its copy of the
+// metadata. A *link* is a connection to another node's control plane. A *run* is one life of this node's process.
 
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
@@ -78,7 +81,7 @@ export interface ControlPlaneOptions {
   readonly peers?: (BootstrapSettings & { readonly network: ControlNetwork }) | undefined;
   /** What `millrace cluster recover` has left in the data directory. */
   readonly recoveryRequest?: RecoveryRequest | undefined;
-  /** Without it, the node neither compares clocks nor tells its time. */
+  /** Without it, the node neither compares its clock with those of other nodes, nor answers when they ask for its time. */
   readonly time?: ClusterTimeOptions;
   readonly timeouts?: FailureTimeouts;
   /** Limit on commands in progress. Beyond it, commands fail with `overloaded`. */
@@ -193,7 +196,8 @@ export class ControlPlane {
     const onFatal = (reason: ExitReason, message: string) => this.#fatal(reason, message);
     const own = () => this.#bootstrap.own;
     const isServing = () => this.#phase === 'opened' || this.#phase === 'ready';
-    // A replica that is not open yet or is between two shards would be reported as empty, and one that has a leader can change.
+    // The controller asks where replicas end in order to elect the longest log. A replica that is not open yet, or is moving
+    // between shards, would look empty, and the end of one that has a leader can still change. None of these is reported.
     const logEnds: ControlPlaneEvents['logEnds'] = (names, done) => {
       const isOffline = ({ topicId, partition }: PartitionName) =>
         replica.image.topics.get(topicId)?.partitions[partition]?.leader === noNode;
@@ -241,7 +245,8 @@ export class ControlPlane {
       { nodeId, shardsCount: description.shardsCount, drives: description.drives, recovered: options.recovered, clock },
       {
         ...events,
-        // Recovery would set aside the files of a topic that this node's own metadata log does not know (durability.md rule 12).
+        // A shard creates a topic's files only once this node's own metadata log has the topic on disk. After a crash, startup
+        // would otherwise set those files aside as unknown (durability.md rule 12).
         onAssignment: (number, assignment) => raft.afterDurable(() => events.onAssignment(number, assignment)),
         onShardMoveFailed: (move, reason) => this.#onShardMoveFailed(move, reason),
         recordDrive: (...request) => this.#registration.recordDrive(...request),
@@ -385,7 +390,8 @@ export class ControlPlane {
       return;
     }
     if (raft.isBlank && peers?.quorum.length === 0 && peers.join === undefined) this.#log.onFoundingAlone();
-    // This applies after a clean stop too: a disk that loses all writes of one run looks as it did after the previous clean stop.
+    // The disk may have lost committed entries, so this node first waits for absent voters before it helps to elect a leader.
+    // That applies after a clean stop too: a disk that loses all writes of one run looks as it did after the previous clean stop.
     if (peers !== undefined) log.guardVotes(ticksIn(settings.quorumRecoveryTimeoutMs));
     log.setElectionTicks(ticksIn(timeouts.electionMs));
     raft.start();
@@ -402,7 +408,10 @@ export class ControlPlane {
     if (this.#phase === 'joining' && this.#client.controller === 0) this.#publisher.publishWithoutTopics(this.image);
   }
 
-  /** Decides whether to accept a connection from another node, for any plane. */
+  /**
+   * Decides whether to accept a connection from another node. Its `plane` says whether it is for the control plane or for a
+   * shard.
+   */
   greet(hello: Hello): Omit<Welcome, 'version'> | Rejection {
     const { clusterId, nodeId } = this.#bootstrap.own;
     const { from, to, plane } = hello;
@@ -497,7 +506,10 @@ export class ControlPlane {
     this.#replica.close();
   }
 
-  /** If the controller does not get the request, the move fails again and repeats it. */
+  /**
+   * Asks the controller to record that the replica stays on its shard. If that request is lost, the move is tried again, fails
+   * again, and so repeats it.
+   */
   #onShardMoveFailed(move: ShardMove, reason: string): void {
     this.#events.onLog({
       level: 'warn',

@@ -66,9 +66,9 @@ const drivesCountOf = (config: BrokerConfig) => dataDirectories(config.data).len
 const threadsCountOf = (config: BrokerConfig) => config['log.cleaner.threads'] ?? drivesCountOf(config);
 
 /**
- * The passes together may take half of the free disk space, after setting 1 % of the disk, at most 1 GiB, aside. They go on
- * while produce is rejected for a full disk, because they free space. The last 4 MiB are not set aside, because the
- * coordinators' topics must be compacted within the node's reserve.
+ * The passes together may take half of the free disk space, after setting 1 % of the disk, at most 1 GiB, aside. They go on while
+ * produce is rejected for a full disk, because they free space. The last 4 MiB are never set aside: on a full disk, the node
+ * releases a few MiB of reserved space so that the topics of offsets and transactions can be compacted.
  */
 function limitsOf(config: BrokerConfig, data: string): PassLimits {
   const threadsCount = threadsCountOf(config);

@@ -75,7 +75,8 @@ export function controlPlaneOptions(
       gateway: [...gateways.map(formatListener), ...admin].join(','),
       kafka: (config['kafka-advertised'] ?? config.kafka).map(formatListener),
       topicDefaults: topicDefaultsOf(config),
-      // A node with `--dev` records no policy, so a start that is refused leaves the cluster as it was.
+      // Registering stores the node's security settings in the metadata. A node with `--dev` stores none, so that it leaves the
+      // cluster as it was if its start is then refused.
       security: config['security.turn.off'] ? 'off' : config.dev ? undefined : nodePolicyOf(config),
     },
     settings: {

@@ -25,7 +25,8 @@ export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config[
       offsetMetadataMax: config['offset.metadata.max.bytes'],
       offsetsRetentionMs: config['offsets.retention.minutes'] * 60_000,
     },
-    // Load can be uneven, so one coordinator may get more than an equal share. Not all of them are expected to use that much.
+    // Each partition of the offsets topic gets an equal share of the memory, but no less than the floor or one group's record.
+    // The limits can then add up to more than the total, because not every partition is expected to reach its own.
     sizeMax: Math.max(coordinatorMemory() / config['offsets.topic.num.partitions'], sizeLimitFloor, groupSizeMax),
     sweepIntervalMs: config['offsets.retention.check.interval.ms'],
   };

@@ -1,14 +1,14 @@
+// Divides `--memory` among the buffers of a node. docs/operating/memory.md lists every limit, and says which of them come on top.
+// test/e2e/node/memory.long.test.ts checks the total by flooding a node.
+//
+// The rings get a quarter. They get more only with over 40 threads that have the least memory.
+//
 // Each data thread has one *gateway*, which serves clients, and one *shard*, which stores partitions. They exchange batches,
 // requests and replies through *rings*, which are queues in shared memory. A *visitor* is a client with a limited token,
 // typically a web page.
 
 import { getHeapStatistics } from 'node:v8';
 import { layout } from '../../rpc/ring/layout.js';
-
-// Divides `--memory` among the buffers of a node. docs/operating/memory.md lists every limit, and says which of them come on top.
-// test/e2e/node/memory.long.test.ts checks the total by flooding a node.
-//
-// The rings get a quarter. They get more only with over 40 threads that have the least memory.
 
 export type MemoryPlan = Readonly<ReturnType<typeof planMemory>>;
 
@@ -55,7 +55,10 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
   };
 }
 
-/** Batches that wait for the disk get at most 64 MiB. The rest of the share keeps older ones for consumers that are behind. */
+/**
+ * Sizes a ring of record batches. Up to 64 MiB of `share` holds batches that wait for the disk. The rest is a cache of batches
+ * that are already written, for consumers that are slightly behind.
+ */
 function ringOfBatches(share: number) {
   const windowSize = capacity(Math.max(0, share), batchWindow);
   const size = Math.max(windowSize, Math.min(Math.floor(share / MiB) * MiB, layout.capacityMax));

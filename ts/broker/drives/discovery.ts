@@ -77,8 +77,8 @@ export function planDrives(found: readonly FoundDirectory[], mustExist: boolean)
   const conflict = findConflict(found);
   if (conflict !== undefined) return failed(conflict);
   const absent = newest?.drives.filter(({ id }) => !files.some(({ driveId }) => driveId === id)) ?? [];
-  // When a drive dies, the others may be mounted one place further up. The place that stays vacant then stands for the dead
-  // drive.
+  // When a drive dies, the kernel may number the others differently. Say drive A at /mnt/1 dies, and drive B moves from /mnt/2 to
+  // /mnt/1. A is then *displaced*, and the empty /mnt/2 stands for A instead of B.
   const displaced = absent.filter(({ path }) => found.some((each) => each.path === path && each.contents.kind === 'drive'));
   const drives: PlannedDrive[] = [];
   for (const { path, pathInFilesystem, unmounted, contents } of found) {

@@ -141,7 +141,10 @@ export class DriveMonitor {
     }
   }
 
-  /** Runs a compaction pass with the data directory of a replica. Only a coordinator's log may borrow from the reserve. */
+  /**
+   * Runs a compaction pass with the data directory of a replica. On a full drive, only the topics of offsets and transactions may
+   * use the disk space that the node holds in reserve (../health/disk-watch.ts).
+   */
   compact<T>(name: PartitionName, pass: (data: string) => Promise<T>): Promise<T> {
     const controlPlane = this.#ports.controlPlane();
     const drive = this.driveOf(controlPlane.shardOf(name));
@@ -193,7 +196,8 @@ export class DriveMonitor {
       probe: async () => {
         if (health.status.state === 'failed' && hasSeveralDrives) return;
         const error = await probeDisk(path);
-        // An idle drive would otherwise keep getting new replicas.
+        // A failed probe takes the drive offline. An idle drive has no other I/O that could fail, and would keep getting new
+        // replicas.
         if (error !== undefined && hasSeveralDrives && this.#isWatchingStalls) health.onOffline(undefined, error);
       },
       hasStalledShard: () => shards.some(isShardStalled),
@@ -235,7 +239,8 @@ export class DriveMonitor {
     const healthy = this.#healthyPaths;
     for (const { path } of this.#drives) if (!healthy.includes(path)) this.#recovering.add(path);
     const returning = healthy.filter((path) => this.#recovering.has(path));
-    // A running write would be abandoned, which is safe only if its drive hangs.
+    // Changing the set of drives abandons a write of the metadata log that is in progress. That is safe only if its drive hangs,
+    // so this waits for a later call.
     if (returning.length === 0 || metadataLog.isWriting) return;
     for (const path of returning) this.#recovering.delete(path);
     if (returning.some((path) => !copies.includes(path))) this.#keepMetadataIn([...new Set([...copies, ...returning])]);

@@ -53,7 +53,7 @@ export class ReplicaFileCopy implements ReplicaCopy {
   readonly #original: string;
   readonly #staged: string;
   readonly #installed: string;
-  /** The version of the original from which each file was copied. */
+  /** For each copied file, the *version* that its original had: the inode, size and modification time. */
   readonly #copied = new Map<string, string>();
   readonly #abort = new AbortController();
   #isInstalled = false;

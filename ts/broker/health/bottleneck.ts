@@ -21,8 +21,9 @@ const busyThreshold = 0.9;
 const connectionShareThreshold = 0.25;
 
 /**
- * Checks cores first and then threads, because any other wait may be caused by them, and a thread that shares its core
- * appears busier than it is. If rings are full while threads have spare time, the disk is not keeping up.
+ * Checks cores first and then threads, because any other wait may be caused by them, and a thread that shares its core appears
+ * busier than it is. Produced batches wait for the disk in *rings*, which are queues in shared memory. If those are full while
+ * threads have spare time, the disk is not keeping up.
  */
 export function limitingResource(indicators: LoadIndicators): LimitingResource | undefined {
   if (indicators.coresBusy >= busyThreshold) return 'cores';

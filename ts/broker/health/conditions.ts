@@ -58,7 +58,10 @@ const day = 86_400_000;
 const critical = (graceMs: number, find: Condition['find']): Condition => ({ severity: 'critical', graceMs, find });
 const warning = (graceMs: number, find: Condition['find']): Condition => ({ severity: 'warning', graceMs, find });
 const ifAny = (count: number, noun: string, state: string) => count > 0 && { summary: `${counted(count, noun)} ${state}` };
-/** A single burst stays in the recent readings for about half of this time. */
+/**
+ * The grace period for a problem that must be ongoing. Counters are read over the last `recentMs`, so a single burst shows for
+ * only about half of this time, and raises no alert.
+ */
 const lastingMs = 2 * recentMs;
 
 /** Visits every partition, so it runs only when the view has changed. */
@@ -225,7 +228,8 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
         sinceMs: stalledDrives.get(path),
       })),
   ),
-  // That is usual on a developer's machine, so it does not change the verdict.
+  // Drives that share a device are usual on a developer's machine. The infinite grace period keeps this a notice, which does not
+  // change the cluster's verdict.
   DrivesShareDevice: warning(Infinity, ({ node: { drives } }) =>
     [...Map.groupBy(drives, ({ device }) => device)].map(([device, sharing]) => {
       const details = `${sharing.map(({ path }) => path).join(' and ')}; check that each drive is mounted`;

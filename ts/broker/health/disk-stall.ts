@@ -35,7 +35,10 @@ export interface DiskStallPorts {
   onChange(state: DiskState): void;
 }
 
-/** Time is counted in polls, so that a process that was paused does not blame its disk. */
+/**
+ * A poll runs ten times per `disk.stall.timeout.ms`, and checks whether the *probe*, one synced write, has finished. Time is
+ * counted in polls, so that a process that was paused does not blame its disk.
+ */
 const stalledPolls = 10;
 const hungPolls = 3 * stalledPolls;
 const slowPolls = 5;
@@ -44,10 +47,14 @@ const slowPolls = 5;
  * count as stalled or slow. A single stall that is shorter than the timeout accounts for at most 9.
  */
 const recentPolls = { count: 30, stalled: 21, slow: 12 };
-/** Disks that have stalled together do not come back in the same instant. */
+/**
+ * The node fails over only once the voters have reported working disks in more than this many polls in a row. Disks that have
+ * stalled together do not come back in the same instant, and the last of them should not lose its partitions for that.
+ */
 const quorumPollsMin = 2;
 /** A disk that works for a moment between two stalls must not get its replicas back in sync, where they would delay producers. */
 const recoveredProbes = 6;
+/** After a failover, a data thread that has not answered a ping for this many polls gets all clients disconnected again. */
 const blockedPolls = 2;
 /** Shorter than the 50 ms for which a Kafka client waits before it reconnects. */
 const disconnectIntervalMs = 20;

@@ -77,7 +77,10 @@ export class DriveHealth {
     this.#onChange();
   }
 
-  /** Without a shard, the error came from the probe, and is recorded only if it is the first. */
+  /**
+   * Takes the drive offline after an I/O error. `shard` is undefined if the periodic test write (disk-stall.ts) found the error.
+   * That write keeps failing, so its error is recorded only if it is the first.
+   */
   onOffline(shard: number | undefined, reason: string): void {
     if (shard === undefined && this.#offlineReasons.length > 0) return;
     this.#log.fatal({ shard, reason }, 'log directory failed and is now offline; writes are rejected, reads continue');

@@ -87,13 +87,16 @@ const readAgainMs = 30_000;
 /** A loss is remembered for this long after the group has moved past it. */
 export const lossKeptMs = 3_600_000;
 
-/** The length of a row of `Series.times`. */
+/** The number of values that `Series.times` has for each partition. */
 const rowLength = 4;
 
 /** What is remembered about one group and topic between updates. */
 interface Series {
   readonly topicId: TopicId;
-  /** For each partition: an offset, the timestamp of the first record from there on, and the end and the time of that lookup. */
+  /**
+   * A cache with four values for each partition: the offset that was looked up, the timestamp of the first record from there on,
+   * the partition's high watermark at that lookup, and the monotonic time of the lookup.
+   */
   readonly times: number[];
   /** Where each partition without a committed offset ended when it was first seen. The group must read whatever follows. */
   firstEnds?: Map<number, number> | undefined;
@@ -132,7 +135,10 @@ export class GroupLags {
   readonly #ports: GroupLagPorts;
   readonly #selector = new SeriesSelector(groupCommitsMax);
   #series = new Map<string, Series>();
-  /** Log start offsets from earlier updates. With current ones, a commit followed by DeleteRecords would look like a loss. */
+  /**
+   * Log start offsets from earlier updates, which are older than the commits that they are compared with. Say a group's offset is
+   * reported as 50, and it then commits 100 and deletes the records below. The current log start would suggest 50 lost records.
+   */
   #starts: Bounds = new Map();
   #nextUpdateMs = Number.NEGATIVE_INFINITY;
 
@@ -228,7 +234,8 @@ export class GroupLags {
     if (records === undefined) return { seconds: undefined };
     const times = behind.map((each) => timeAt(series, each));
     if (!times.every((timeMs) => timeMs !== undefined)) {
-      // That a group had no lag says nothing about the records that it has not consumed since.
+      // Some timestamps are not known yet, so the previous age stands in for a while. An age of 0 does not, because the group has
+      // fallen behind since.
       const { seconds, oldest } = series.lag ?? {};
       return oldest && clock.monotonicMs() - series.measuredAtMs < secondsKeptMs ? { seconds, oldest } : { seconds: undefined };
     }
@@ -282,7 +289,7 @@ function measure(commits: CurrentCommits, starts: Offsets, ends: Offsets): Measu
     if (end === undefined) return { commits, series, records: undefined, behind: [], lostCount: 0 };
     if (end <= offset) continue;
     records += end - offset;
-    // The leaders of a queue's partitions count the jobs that it skips.
+    // Only a share group has `dueOffsets`. Its lost records are counted by the partitions' leaders instead.
     if (dueOffsets === undefined) lostCount += Math.max(0, (starts?.get(partition) ?? 0) - offset);
     behind.push({ partition, offset: dueOffsets?.[pair] ?? offset, end, committedAtMs: commits.committedAtMs?.[pair] });
   }
@@ -315,7 +322,8 @@ function timeLookups(measurements: readonly Measurement[], nowMs: number): reado
       const onResult = (timestampMs: number) => {
         while (series.times.length < at) series.times.push(Number.NaN);
         series.times.splice(at, rowLength, offset, Math.min(timestampMs, knownMs ?? Infinity), end, nowMs);
-        // The groups that a leader had no time for go first in the next update.
+        // The extra millisecond sorts this group after those whose lookups got no result, so that they go first in the next
+        // update.
         series.lastChosenMs = nowMs + 1;
       };
       lookups.push({ topic: commits.topic, lookup: { topicId: series.topicId, partition, offset }, onResult });

@@ -39,7 +39,10 @@ export class HealthMonitor {
   #rejectedPeersCount = 0;
   #reportCount = 0;
   #clocks: ClockStatus | undefined;
-  /** Which clock problems there are and since when, and those that were last logged. */
+  /**
+   * `key` sums up the clock problems: whether the time is confirmed, followed by the IDs of the nodes with wrong clocks. So
+   * 'true' means no problem. `sinceMs` is when it last changed, and `loggedKey` is the last one that was logged.
+   */
   #clockState = { key: 'true', sinceMs: 0, loggedKey: 'true' };
 
   constructor(ports: HealthMonitorPorts, logLevel: LogLevel) {

@@ -14,8 +14,8 @@ const samplesPerWindow = 6;
 const sumOf = (values: Iterable<number>) => [...values].reduce((sum, value) => sum + value, 0);
 
 /**
- * Names are those of the definitions, without prefix and `_total`. Windows start when they are first read, and must be read
- * regularly.
+ * Metrics are named without `millrace_` and `_total`. An increase is measured over a sliding *window*, whose samples are taken by
+ * the calls that ask for it. So the caller must ask for each increase regularly.
  */
 export class Readings {
   readonly #series: ReadonlyMap<string, readonly StoredSeries[]>;

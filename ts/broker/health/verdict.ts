@@ -259,7 +259,10 @@ export class HealthVerdict {
   }
 }
 
-/** Groups are on the heaps. What no gauge explains is mostly the buffers that `--memory` sizes, and the program's code. */
+/**
+ * Breaks the resident memory down by use. Consumer groups are part of the JavaScript heaps, so they are subtracted from those.
+ * What no gauge explains is mostly the buffers that `--memory` sizes, and the program's code.
+ */
 function memoryUses(readings: Readings, residentSize: number, ownHeapSize: number): NodeLoad['memory']['uses'] {
   const groups = readings.sum('coordinator_memory_bytes');
   const known = {

@@ -44,7 +44,8 @@ export function eventsOf(delta: Delta, index: number, timeMs: number): readonly 
 }
 
 /**
- * The start of this node, which only it can tell from a crash. `before` is undefined if a snapshot has brought the registration.
+ * The event for this node's own start. Only this node knows whether its previous run crashed. `before` is undefined if its
+ * registration arrived in a snapshot, which does not show whether the node is new.
  */
 export function ownStart(node: NodeImage, before: Image | undefined, hasStoppedCleanly: boolean, timeMs: number): RecordedEvent {
   const { runId: id, nodeId, startCount } = node;

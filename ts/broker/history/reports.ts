@@ -162,7 +162,8 @@ export function mergeReports(
   const recordedTimes = times.filter((timeMs) => timeMs + stepMs > (oldestMs ?? nowMs));
   const removedIds = events.flatMap(({ kind, nodeId = 0 }) => (kind === 'node-removed' ? nodeId : []));
   const nodeIds = [...new Set([...reports.keys(), ...removedIds])].filter(isChosen).sort((a, b) => a - b);
-  // An absent node has the lag of its groups until they moved away. A sum without them could look like no lag at all.
+  // Only a group's coordinator records its lag. If a node does not respond, the total lag is therefore unknown up to the time
+  // when it left and its groups moved away. A sum without those groups could look like no lag at all.
   const leftAtMs = (nodeId: number) => {
     const last = events.findLast((event) => event.nodeId === nodeId && nodeEventKinds.some((kind) => kind === event.kind));
     return last === undefined || last.kind === 'node-started' || last.kind === 'node-returned' ? nowMs : last.timeMs;

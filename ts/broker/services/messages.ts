@@ -27,7 +27,7 @@ export interface ServiceStart {
   readonly gateways: readonly MessagePort[];
   /** Only the tier service has a port to each shard (tier-channel.ts). */
   readonly shards: readonly MessagePort[];
-  /** Every topic that the cluster has ever deleted. */
+  /** The deleted topics that the cluster's metadata still remembers. */
   readonly deletedTopics: Set<TopicId>;
   readonly mirrorTimes: SharedTableMemory;
 }

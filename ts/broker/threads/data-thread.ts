@@ -310,7 +310,8 @@ export class DataThread {
     this.#utilization = utilization;
     this.#heap.set(getHeapStatistics().total_physical_size);
     const { shard, store, groups, replication } = this.#subsystem;
-    // The shard reports a leader's rejections at once, but does not see a follower's.
+    // A leader's write that fails for lack of space is reported at once. A follower's is only flagged, so the flag is polled
+    // here.
     if (this.#isDiskFull && store.binding.takeLackOfSpace()) this.#cluster.noSpace(this.#number);
     shard.metricsSampler.sample(this.#clock.monotonicMs());
     replication.sampleMetrics();
@@ -383,13 +384,16 @@ export class DataThread {
   }
 }
 
-/** The batches that a share call has acquired. They move to the gateway's thread without a copy. */
+/** The batches that a share group's fetch has acquired on this shard. They move to the gateway's thread without a copy. */
 function acquiredBuffers(response: Result<unknown, Failure>, [call]: [ShareCall]): readonly ArrayBuffer[] {
   const fetched = call.operation === 'acquire' && response.ok ? (response.value as readonly FetchedShare[]) : [];
   return fetched.flatMap(({ result }) => (result.ok ? [result.value.batches.buffer as ArrayBuffer] : []));
 }
 
-/** The batches of a search move to the record pool, because copying them would cost more than scanning them. */
+/**
+ * A search has its batches scanned by a worker thread (../record-pool.ts). Their buffer is transferred, because copying it would
+ * cost more than the scan.
+ */
 function movedBuffers(method: string, [command, args]: readonly unknown[]): readonly ArrayBuffer[] {
   return method === 'command' && command === ('scanRecords' satisfies keyof GatewayCommands)
     ? [(args as [ScanTask])[0].batches.buffer]

@@ -54,7 +54,10 @@ export interface GatewayLinkOptions {
   readonly onCopy?: () => void;
   /** Pauses or resumes fast path appends to a shard. While they are paused, native code leaves them to TypeScript. */
   readonly hold: (shard: number, isHeld: boolean) => void;
-  /** Called before a file lease is returned at the shard's request. All sending from that file must stop. */
+  /**
+   * A shard lends segment files to the gateway for zero-copy sends. This is called when it wants one back. All sending from that
+   * file must stop.
+   */
   readonly onRecall: (file: number) => void;
 }
 

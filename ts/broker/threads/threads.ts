@@ -9,8 +9,8 @@ import type { ClusterThread } from './messages.js';
 import type { ThreadWiring } from './wiring.js';
 
 /**
- * One sixth of V8's default. One tick's allocations still fit and collections are no longer, while 10,000 connections no
- * longer leave 2 KiB each of touched but empty heap.
+ * A data thread's young generation is one sixth of V8's default. The allocations of one round of its work loop still fit, and
+ * garbage collections take no longer. With the default, 10,000 connections left 2 KiB each of touched but empty heap.
  */
 const maxYoungGenerationSizeMb = 8;
 

@@ -26,7 +26,7 @@ import { threadMetrics } from './thread-metrics.js';
 export interface LinkMemory {
   readonly gateway: number;
   readonly shard: number;
-  /** The shard's ring, which all its links share. */
+  /** The ring with the shard's newest record batches, from which gateways read. All links of the shard share it. */
   readonly batches: RingMemory;
   readonly requests: RingMemory;
   readonly replies: RingMemory;
@@ -43,7 +43,7 @@ export interface LinkEndWiring {
   readonly groups: MessagePort;
   /** The same for calls to transaction coordinators. */
   readonly transactions: MessagePort;
-  /** The same for calls to share partitions, for reads of a key, and for the turns in which clients update a contended key. */
+  /** The same for calls to share partitions, for reads of a key, and for queueing the clients that compete to update one key. */
   readonly host: MessagePort;
   /** Doorbell of the thread at the other end. */
   readonly doorbell: number;

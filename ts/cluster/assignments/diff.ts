@@ -16,7 +16,8 @@ import { localShards, type NodeLayout } from './layout.js';
 /** Assigns every partition that has a replica on the node. Used at startup, when every shard gets an assignment. */
 export function assignAll(image: Image, layout: NodeLayout): readonly ShardAssignment[] {
   const assigned = new Map(assignChanges(emptyImage, image, image.topics.keys(), layout).map((each) => [each.shard, each]));
-  // While a replica's drive is absent, a copy on another drive may be all that is left of it.
+  // A shard deletes the replicas of `knownTopics` that its `host` does not list. So a topic is left out of that list while one of
+  // its replicas belongs on a drive that this node has not opened: a copy on another drive may be all that is left of it.
   const isSettled = ({ replicas, drives }: PartitionImage) =>
     replicas.length > 0 && (!replicas.includes(layout.nodeId) || shardsOfDrive(layout, drives?.[layout.nodeId]?.drive).count > 0);
   const placed = [...image.topics.values()].filter(({ partitions }) => partitions.every(isSettled));

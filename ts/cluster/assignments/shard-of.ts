@@ -43,8 +43,8 @@ export function replicaShard(
 }
 
 /**
- * The shard on which a drive with these shards recovers and creates the partition. For a drive without any, no shard has that
- * number.
+ * The partition's default shard within one drive's range of shards. A drive that was not opened has an empty range, and the
+ * result is then a number that no shard has.
  */
 export function homeShard(defaultShard: TopicShards, partition: number, { first, count }: ShardRange): number {
   return count === 0 ? first : first + defaultShard(partition, count);

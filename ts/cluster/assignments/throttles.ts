@@ -4,6 +4,9 @@
 // is running in the cluster, so each gives a copy the same share: its leader's limit divided by that leader's throttled
 // copies, or its follower's limit divided by that follower's, whichever is lower. A copy that ends changes the ISR, and its
 // share goes to the others.
+//
+// A *copy* is a follower that is catching up outside the ISR. A *link* is the connection between one *shard* (data thread) of the
+// leader's node and one of the follower's. If a leader may send 30 MB/s and has three copies, each gets up to 10 MB/s.
 
 import { addingReplicas } from '@millrace/protocol/admin/reassignment';
 import type { PartitionName } from '@millrace/protocol/ids';

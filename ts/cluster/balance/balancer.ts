@@ -17,7 +17,10 @@ export interface BalancerPorts extends Omit<RebalancerPorts, 'onMovesCompleted' 
   isController(): boolean;
 }
 
-/** After a link has recovered, a preferred leader may be out of sync for a moment, so its election is retried. */
+/**
+ * When a failing network link between two nodes works again, the preferred leaders that it displaced are elected again. They may
+ * need a moment to rejoin the ISR, so that election is retried.
+ */
 const leaderRetries = { count: 60, intervalMs: 1000 };
 
 /** Decides when the controller balances: it runs the rebalance that the metadata asks for, and the periodic checks. */

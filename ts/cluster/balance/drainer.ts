@@ -79,7 +79,10 @@ export class Drainer {
     return taken;
   }
 
-  /** A move of a drain that has just been undone is dropped. One that the controller rejects is planned again. */
+  /**
+   * Starts these reassignments, unless a node has changed since the plan was made, for example because its drain was undone. A
+   * move that the controller rejects leaves its replica in place, so the next plan has it again.
+   */
   #start(image: Image, targets: readonly PartitionTarget[]): Decision<unknown> {
     if (image.nodes !== this.#plannedNodes) return ok({ records: [], response: undefined });
     return reassignPartitions(image, { partitions: targets, throttle: drainThrottleOf(image) }, this.#ports.defaults);

@@ -153,7 +153,9 @@ export function* evenOutDrives(drives: readonly DriveLoad[]): Generator<Move> {
     drives,
     ({ headroomSize }) => -headroomSize,
     (from, to) => {
-      // The drives of a node keep the same share free. A full one resumes only with two percent more.
+      // Negative headroom alone does not show that `from` is full, because `loadsOf` gives -1 to any drive that takes no
+      // replicas. All drives of a node must keep the same share free, so that share is read off `to`. The extra 5 % covers the 2
+      // % beyond it that a full drive needs before it accepts records again.
       const wantedShare = (to.freeSize - to.headroomSize) / to.totalSize + 0.05;
       const isFull = from.headroomSize < 0 && from.freeSize < wantedShare * from.totalSize;
       return isFull ? from.movable.findLastIndex(({ size }) => size <= to.headroomSize) : -1;

@@ -56,7 +56,7 @@ function shiftReplica(finder: ReplicaFinder, heavy: LayoutNode, light: LayoutNod
   const choices = finder.nearest(heavy, light, size, choicesMax);
   if (choices.length === 0) return false;
   const partition = cheapest(choices, [
-    // Passing on a replica that the plan has already moved copies nothing more.
+    // Prefer a replica that only this plan has put on `heavy`. Sending it to `light` instead adds no copy to the plan.
     ({ description }) => Number(description.replicas.includes(heavy.nodeId)),
     (choice) => light.replicasOfTopic(choice) - heavy.replicasOfTopic(choice),
   ]);
@@ -82,7 +82,10 @@ function exchangeReplicas(finder: ReplicaFinder, heavy: LayoutNode, light: Layou
 
 /** Finds replicas that may move between two nodes. It serves one pass, because what it remembers can become outdated. */
 class ReplicaFinder {
-  /** The racks that none of a node's replicas may enter. With as many racks as replicas, those are all other racks. */
+  /**
+   * Caches searches that found nothing: for each node, the racks that none of its replicas may enter. With 3 racks and 3
+   * replicas, each partition has one replica in every rack, so both other racks are closed.
+   */
   readonly #closedRacks = new Map<LayoutNode, Set<LayoutNode['rack']>>();
 
   /** The partition that is closest to `size`, followed by others that are about as close. */

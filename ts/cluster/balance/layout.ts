@@ -89,7 +89,7 @@ export function* layoutOf(cluster: ClusterDescription, nodesToEmpty: readonly nu
   const nodeOf = (nodeId: number) => nodes.getOrInsertComputed(nodeId, () => new LayoutNode(nodeId, undefined, false));
   const partitions: LayoutPartition[] = [];
   for (const description of cluster.partitions) {
-    // The first rank is a hash. It mixes the topics among partitions of equal size.
+    // Until the sort below, `rank` holds a hash that breaks ties, so that partitions of equal size are not ordered by topic.
     const rank = Math.imul(partitions.length, 0x9e3779b1) >> 2;
     const partition = { description, size: description.size, rank, replicas: description.replicas.map(nodeOf), isChanged: false };
     for (const node of partition.replicas) node.count(partition, 1);

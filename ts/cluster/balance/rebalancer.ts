@@ -83,7 +83,8 @@ export class Rebalancer {
 
   /** A move that the controller rejects is not in progress at the next step, and counts as skipped. */
   #startMoves(queue: MoveQueue, image: Image, { throttle, movesPerNodeMax }: RebalanceLimits): Decision<number> {
-    // A move that was cancelled a moment ago must not be started again by a change of the throttle.
+    // A changed throttle is applied by submitting the running moves again. Drop those that have ended first, or a move that an
+    // operator has just cancelled would start again.
     this.#ports.onMovesCompleted(queue.retire(image));
     const throttled = throttle === (this.#throttle ?? throttle) ? [] : queue.running;
     this.#throttle = throttle;

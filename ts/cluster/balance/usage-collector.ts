@@ -66,7 +66,9 @@ const responseWaitMs = 2000;
 /** Asks every connected node for its disk usage and replication lag, and responds to their requests. */
 export class UsageCollector {
   readonly #ports: UsagePorts;
-  /** Requests that share the running measurement. A stalled shard therefore collects no further ones. */
+  /**
+   * The requests that wait for the one measurement in progress. They share it, so calls to a stalled data thread do not pile up.
+   */
   readonly #waiting = new Set<(usage: LocalUsage) => void>();
   #isMeasuring = false;
 

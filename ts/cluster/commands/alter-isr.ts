@@ -16,7 +16,7 @@ export interface AlterIsr extends NodeRun {
 
 const proposal = typed<IsrProposal>({ ...partitionName, leaderEpoch: count, partitionEpoch: count, isr: array(typed(nodeRun)) });
 
-// The leader repeats its proposals itself.
+// `once`: the command is not resent after a lost response, because the leader repeats its proposals itself.
 export const isrCommands = { alterIsr: once(typed<AlterIsr>({ ...nodeRun, proposals: array(proposal) }), alterIsr) };
 
 /**

@@ -76,7 +76,8 @@ export function alterNodeConfigs(
 function changedConfigs(before: NodeConfigs, change: ConfigChange): Result<NodeConfigs, Failure> {
   const [list] = Object.keys({ ...change.append, ...change.subtract });
   if (list !== undefined) return invalid(`Config value append or subtract is not allowed for config key: ${list.slice(0, 250)}`);
-  // A request must name `super.users` to change it. Dropping the value would reinstate the super users that it removes.
+  // `resetsOthers` deletes every config that the request does not name, except `super.users`. Deleting that would bring back the
+  // list in the nodes' own settings, with any super users that the dynamic value has removed.
   const kept = Object.entries(before).filter(([name]) => change.resetsOthers !== true || name === 'super.users');
   const configs: Record<string, string> = Object.fromEntries(kept);
   const values = new Map<string, string | undefined>();

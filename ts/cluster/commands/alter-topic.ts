@@ -61,6 +61,7 @@ export const alterTopicCommands = {
   markReadByKey: repeatable(object({ topicId }), markReadByKey),
 };
 
+/** Records that a client has looked up a key in the topic. With `key.index=auto`, that turns the topic's key index on. */
 function markReadByKey(image: Image, { topicId }: { readonly topicId: TopicId }): Decision<undefined> {
   const topic = image.topics.get(topicId);
   if (topic === undefined) return failed({ error: 'unknown-topic' });
@@ -86,7 +87,9 @@ function changeConfigs(image: Image, topic: TopicImage, change: ConfigChange, no
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
   if (areSameValues(configs, current)) return ok({ records: [], response: { topicId } });
-  // The mirror would undo such a change within seconds. Its own changes also set mirror.link.
+  // A mirror is a topic that the mirror service copies from another cluster, along with some of its configs. The service would
+  // undo a change to one of those within seconds, so it is rejected. The service's own requests pass, because they also set
+  // `mirror.link`.
   const isFollowing = isMirror(current) && isMirror(configs) && !Object.hasOwn(change.set, 'mirror.link');
   const copied = isFollowing ? copiedConfigs.link.find((name) => configs[name] !== current[name]) : undefined;
   if (copied !== undefined) {

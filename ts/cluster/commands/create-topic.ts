@@ -23,7 +23,10 @@ export interface CreateTopic extends NewTopic {
   readonly topicId: TopicId;
 }
 
-/** The sender chooses the topic ID, so a repeated creation recognizes its own first copy. */
+/**
+ * A node sends a command again if the response was lost. It chooses the topic ID itself, so a known ID shows that the first
+ * attempt succeeded, and the second succeeds without a change.
+ */
 function alreadyCreated(image: Image, id: TopicId): TopicDecision | undefined {
   return image.topics.has(id) || image.deleted.has(id) ? ok({ records: [], response: { topicId: id } }) : undefined;
 }
@@ -113,7 +116,8 @@ function decideCreateTopic(image: Image, request: CreateTopic, defaults: Cluster
 }
 
 /**
- * These override every default of the cluster that could lose a service's state. ts/services/state-topic.ts relies on both times.
+ * The configs of a service topic. They override every default of the cluster that could lose a service's state.
+ * ts/services/state-topic.ts relies on the values of `min.compaction.lag.ms` and `delete.retention.ms`.
  */
 const configs = {
   'cleanup.policy': 'compact',

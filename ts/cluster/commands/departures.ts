@@ -20,7 +20,7 @@ import { PartitionChanges } from './partition-changes.js';
 import { replicasOn } from './place.js';
 
 interface Limits extends Pick<ClusterDefaults, 'partitionsMax'> {
-  /** For a request that names none. 0 is unlimited. */
+  /** The throttle in bytes per second, for a request that names none. 0 is unlimited. */
   readonly throttle: number;
 }
 
@@ -51,7 +51,7 @@ export function setDeparture(image: Image, request: DepartureRequest, limits: Li
   const obstacle = obstacleTo(after, node, request.departure, limits);
   if (obstacle !== undefined) return failed(refusal(request.departure, nodeId, obstacle));
   const changes = new PartitionChanges(after);
-  // Reconsidering a partition is enough to move its leadership.
+  // The edit is empty, because every change ends by applying the rules for leaders, which move the leadership off a leaving node.
   changes.changeReplicasOf(new Set([nodeId]), () => undefined);
   for (const { topicId, partition, state } of request.throttle === undefined
     ? []

@@ -50,6 +50,7 @@ function drivesWithRoom(node: NodeImage, drives: readonly NodeDrive[], held: (sh
   const freeSizeMax = Math.max(...drives.map(({ freeSize }) => freeSize));
   const fills = drives.map(({ id, freeSize }) => {
     const { first, count } = shardsOfDrive(node, id);
+    // The count includes the replica that is being placed.
     let total = 1;
     for (let shard = first; shard < first + count; shard++) total += held(shard);
     const weight = freeSize >= similarSpace * freeSizeMax ? 1 : (freeSize + 1) / freeSizeMax;
@@ -79,7 +80,10 @@ export class DriveChanges {
     appendTo(this.#changes, topicId, change);
   }
 
-  /** Starts, redirects or cancels a move. A new leader epoch voids any request in flight that would complete the old one. */
+  /**
+   * Starts, redirects or cancels a replica's move to another drive. The node may already have sent `recordDrive` to complete an
+   * earlier move. That counts only in the leader epoch that it names, so changing a move starts a new epoch.
+   */
   setTarget({ topicId, partition, state }: HeldReplica, nodeId: number, target: number | undefined): void {
     const placed = state.drives?.[nodeId];
     if (placed === undefined || (placed.target ?? placed.drive) === (target ?? placed.drive)) return;

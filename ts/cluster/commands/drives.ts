@@ -106,7 +106,8 @@ function reportDrives(image: Image, request: TypeOf<typeof reportRequest>): Deci
 
 /**
  * Records which drive holds a replica after a move has ended, and starts the leader epoch in which it serves again. The request
- * counts only in the leader epoch that the node saw, so that a delayed copy cannot name a drive whose files are gone.
+ * counts only in the leader epoch that the node saw. Otherwise a delayed duplicate could name a drive from which the node has
+ * since deleted the replica.
  */
 function recordDrive(image: Image, request: TypeOf<typeof arrivalRequest>): Decision<undefined> {
   const { nodeId, drive, leaderEpoch } = request;
@@ -185,7 +186,10 @@ function moveToDrives(image: Image, { moves }: { readonly moves: readonly DriveM
   return ok({ records: changes.records, response: undefined });
 }
 
-/** A replacement comes before the removed drive that had the same path. */
+/**
+ * Finds a drive by its path. If a removed drive and its replacement share the path, it finds the replacement, which is listed
+ * first.
+ */
 function findDrive({ nodes }: Image, nodeId: number, path: string): Result<{ node: NodeImage; drive: NodeDrive }, Failure> {
   const node = nodes.get(nodeId);
   if (node === undefined) return invalidRequest(`The cluster has no node ${nodeId}.`);

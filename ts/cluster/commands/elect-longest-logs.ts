@@ -90,7 +90,8 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
 
   const waitFor = (): ElectionWait => {
     if (present.length === 0) return 'operator';
-    // An eligible replica has not crashed. It is compared only because it has reported a failure.
+    // A replica in `elr` has not crashed, so it has every committed record and there is nothing to wait for. It was not elected
+    // at once only because it has reported a failure.
     if (present.some(({ nodeId }) => elr.includes(nodeId))) return 'none';
     if (absent.length === 0) return present.length > 1 || reports.length === replicas.length - emptied.length ? 'none' : 'short';
     // Either of two logs that have diverged may be the faulty one.
@@ -98,10 +99,13 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
     return haveTwoAgreed || allowsUncleanElection(topic.configs, image.topicDefaults) ? 'short' : 'long';
   };
 
-  // A log has holes if recovery found some of its bytes missing. They may be records that were truncated, if the journal entry of
-  // the truncation was lost, and no other replica could restore those. Holes also identify the one faulty disk, so a candidate
-  // without holes has every committed record. A replica reports holes until it restarts, even after a repair. They do not count
-  // for an eligible replica, which has not crashed since it was in sync.
+  // A log has *holes* if its node found bytes missing from it at startup. A candidate without holes is preferred, for two
+  // reasons. First, the missing bytes may be records that were truncated on purpose, if the disk also lost the note of that
+  // truncation, and then no other replica could restore them. Second, at most one disk is assumed to be faulty, and the holes
+  // show which, so a candidate without them has every committed record.
+  //
+  // A replica reports holes until it restarts, even after a repair. They are ignored for a replica in `elr`, which has not
+  // crashed since it was in sync.
   const isWhole = ({ hadHoles, nodeId }: LogEndReport) => !hadHoles || elr.includes(nodeId);
   const whole = (logs: readonly LogEndReport[]) => (present.some(isWhole) ? logs.filter(isWhole) : logs);
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only

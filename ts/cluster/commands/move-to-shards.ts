@@ -18,7 +18,10 @@ const shardMove = typed<ShardMove>({ topic: text, partition: count, nodeId: coun
 
 export const shardMoveCommands = { moveToShards: once(object({ moves: array(shardMove) }), moveToShards) };
 
-/** Records all of the moves or none. Internal topics stay where they are, because their coordinators share their shards. */
+/**
+ * Records all of the moves or none. Internal topics cannot move, because a group or transaction coordinator runs on the shard
+ * (data thread) that holds its partition.
+ */
 export function moveToShards(image: Image, { moves }: { readonly moves: readonly ShardMove[] }): Decision<undefined> {
   const changes = new PartitionChanges(image);
   const moved = new Map<string, ReplicaShardsSet>();

@@ -113,7 +113,7 @@ export class PartitionChanges {
     }
   }
 
-  /** Looks for a better leader wherever the leader has a failing link. */
+  /** Applies the rules for leaders again wherever the leader cannot reach some other node. They may then elect a better one. */
   avoidFailingLinks(): void {
     for (const topic of this.#image.topics.values())
       for (const [partition, { leader }] of topic.partitions.entries())

@@ -45,8 +45,8 @@ export interface PartitionContext {
 }
 
 /**
- * The leader epochs that an election skips if it goes without a candidate. That node may know of later epochs than the metadata
- * does, if a voter's disk has lost them, and an epoch must never be used twice.
+ * How many leader epochs an election skips if it goes ahead while a candidate is down. If a disk has lost the last entries of the
+ * metadata log, that candidate may have led in epoch 8 while the metadata says 7. An epoch must never be used twice.
  */
 const epochsSkipped = 100;
 
@@ -57,6 +57,7 @@ export class PartitionDraft {
   readonly #next: { -readonly [K in keyof PartitionImage]: PartitionImage[K] };
   #hasLeaderProposed = false;
   #epochsSkipped = 0;
+  /** The replica that was passed to `doubtLeader`. */
   #doubting: number | undefined;
 
   constructor(before: PartitionImage, context: PartitionContext) {
@@ -84,7 +85,10 @@ export class PartitionDraft {
     if (this.#next.leader !== nodeId) this.leaveIsr(nodeId);
   }
 
-  /** The replica's node has started again with the same disk. A sole synced replica has no other log to be compared with. */
+  /**
+   * The replica's node has started again with the same disk. After a crash, it moves to the last known ELR so that its log is
+   * compared with the others. That is skipped for a partition's only replica if it synced its writes, as there is no other log.
+   */
   restart(nodeId: number, previousRun: 'clean' | 'crashed' | 'crashed unsynced'): void {
     const mayHaveLostRecords = previousRun === 'crashed' ? this.#next.replicas.length > 1 : previousRun !== 'clean';
     this.leaveIsr(nodeId);
@@ -208,7 +212,7 @@ export class PartitionDraft {
     const others = next.replicas.filter((nodeId) => original.includes(nodeId) || this.#isCandidate(nodeId));
     const wasAlone = next.replicas.length === 1;
     this.#setReplicas([...new Set([...target, ...others])]);
-    // Coordinators and subscriptions take shortcuts for a partition without followers, and check for that once per leader epoch.
+    // Code that serves a partition without followers takes shortcuts, and checks for followers only when a leader epoch starts.
     if (wasAlone && next.replicas.length > 1) this.renewLeaderEpoch();
     next.reassignment = throttle === undefined ? { original, target } : { original, target, throttle };
   }
@@ -274,7 +278,7 @@ export class PartitionDraft {
     const next = this.#next;
     // A dropped replica deletes its log. Only a new leader epoch makes sure that the leader forgets how far it had come.
     const dropsReplica = next.replicas.some((nodeId) => !replicas.includes(nodeId));
-    // A sole replica leads by simpler rules, which its store and its coordinators choose once per leader epoch.
+    // A partition that had one replica needs a new epoch too, for the reason given in `reassign`.
     if (dropsReplica || next.replicas.length === 1) this.#setLeader(next.leader);
     next.replicas = replicas;
     for (const list of nodeLists) next[list] = replicas.filter((nodeId) => next[list].includes(nodeId));
@@ -295,7 +299,10 @@ export class PartitionDraft {
     else if (hasFailed && this.#context.allowsUncleanElection) this.electUnclean();
   }
 
-  /** The former leader stays in sync if it reaches the new one, because the partition needs its copy. */
+  /**
+   * Replaces a working leader if another complete replica is fitter to lead (`#unfitnessOf`). The former leader stays in the ISR
+   * if it reaches the new one, because the partition needs its copy.
+   */
   #relieveUnfitLeader(): void {
     const { linkFaults } = this.#context;
     const { leader, isr, elr } = this.#next;
@@ -311,7 +318,10 @@ export class PartitionDraft {
     for (const nodeId of linkFaults.cutFrom(successor)) this.leaveIsr(nodeId);
   }
 
-  /** From worst to least bad, a leader reaches too few replicas to commit, is to blame for failing links, or is leaving. */
+  /**
+   * Scores how bad a leader the node would be, where 0 is fit. The weights put three faults in order: it reaches too few replicas
+   * to commit (100), it is to blame for failing network links (10 or 20), or it is being drained or removed (1).
+   */
   #unfitnessOf(nodeId: number): number {
     const { linkFaults, isLeaving, minInSyncReplicas } = this.#context;
     const cut = linkFaults.cutFrom(nodeId);

@@ -24,7 +24,10 @@ import { nodeOf, noMember } from '../quorum/members.js';
 
 /** Kafka's clients ignore metadata with a lower epoch than they have seen. An epoch rises by a few with each failover. */
 const epochsSkipped = 100_000;
-/** Four million blocks. A node takes one at each start, and one for every 1000 producers. */
+/**
+ * Producer IDs are issued in blocks of 1,000, so this skips four million blocks. A node takes a new block at each start, and
+ * whenever it has used one up.
+ */
 const producerIdsSkipped = 2 ** 32;
 
 /** The partitions of which a node has a replica by its own metadata. Plain JSON data. */
@@ -87,13 +90,15 @@ function recoverPartition(
   const complete = remaining.filter((nodeId) => isComplete(before, nodeId));
   const copies = complete.length > 0 ? remaining : [...new Set([...remaining, ...formerReplicas])];
   const replicas = copies.length > 0 ? copies : survivors.filter((_, index) => index === partition % survivors.length);
-  // An election stops waiting once two candidates have reported, and two that are behind must not overrule a complete one.
+  // Normally every surviving replica becomes a candidate for leader. But the election soon stops waiting once two candidates have
+  // reported their logs, so two replicas that are behind could win over a complete one that starts later. If two or more are
+  // behind, only the complete ones become candidates.
   const lastKnownElr = complete.length > 0 && replicas.length - complete.length > 1 ? complete : replicas;
   const leaderEpoch = leaderEpochFrom(before.leaderEpoch + epochsSkipped, isReadOnlyEpoch(before.leaderEpoch));
   const epochs = { leaderEpoch, uncleanEpoch: leaderEpoch, partitionEpoch: before.partitionEpoch + epochsSkipped };
   const { reassignment } = before;
   const isMoving = reassignment !== undefined && remaining.length === before.replicas.length;
-  // A replica on an offline drive would otherwise be given another drive, and start again empty.
+  // Each replica keeps its drive. One on an offline drive would otherwise be given another drive, and start again empty.
   const placed = Object.entries(before.drives ?? {}).filter(([nodeId]) => replicas.includes(Number(nodeId)));
   const drives = placed.length > 0 && { drives: Object.fromEntries(placed) };
   return { ...unplaced, replicas, lastKnownElr, ...epochs, ...(isMoving && { reassignment }), ...drives };
@@ -143,7 +148,10 @@ export function formerReplicationFactors({ recovery, topics }: Image): readonly 
   });
 }
 
-/** Once a topic has its replicas back, or is getting them, an operator may change their number again. */
+/**
+ * After a recovery, the controller grows each topic back to its former replication factor. This drops the topics that have
+ * reached it or are being reassigned to it, so that an operator may lower their factor again.
+ */
 export function forgetRegrownTopics({ recovery, topics }: Image): readonly MetadataRecord[] {
   if (recovery === undefined) return [];
   const pending = recovery.replicationFactors.filter(({ topicId, factor }) =>

@@ -3,6 +3,9 @@
 // The metadata still describes the node's previous run, and may name it as a leader or an ISR member. Whether its replicas can
 // be trusted depends on how that run ended. After a clean stop they are complete. After a crash they may lack their last
 // records. On another disk they are empty. One entry records this for every replica, and gives the node a new broker epoch.
+//
+// A *run* is one life of the node's process. The *start count* is how often its data directory has been opened. The *member ID*
+// names the node's copy of the metadata log in Raft, and changes when that copy is lost. The *directory ID* names its data.
 
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -216,7 +219,8 @@ function endPreviousRun(
   if (image.nodes.size === 1 && !isWiped && !hasEmptiedReplicas(image)) return [{ type: 'node-started', nodeId, startCount }];
   const changes = new PartitionChanges(image);
   const previousEpoch = previous?.brokerEpoch ?? 0;
-  // A run in between that never registered may have stopped cleanly after a crash of the registered one.
+  // A clean stop counts only if it ended the registered run. Say run 5 registers and crashes, and run 6 stops cleanly without
+  // having registered. Run 7 then reports a clean stop, although the replicas may lack the last writes of run 5.
   const isIntact = hasStoppedCleanly && previous?.startCount === startCount - 1 && previous.memberId === node.memberId;
   changes.changeReplicasOf(new Set([nodeId]), (draft, _, { settings, bufferedUntilEpoch }, state) => {
     const wasBuffered = settings.durability === 'buffered' || previousEpoch <= bufferedUntilEpoch;

@@ -26,8 +26,8 @@ export const replicationFactorCommands = {
 };
 
 /**
- * Changes every partition of the topic or none, and responds with the number of reassignments that it started. Repeating a
- * change that is in progress changes its throttle.
+ * Changes every partition of the topic or none, and responds with the number of reassignments that it started. Repeating a change
+ * that is in progress changes its throttle. `minimum` is given for an internal topic that the controller grows by itself.
  */
 export function changeReplicationFactor(
   image: Image,

@@ -40,7 +40,8 @@ export function revokeSubject(image: Image, { name, subject, atMs: wallMs, until
     .filter((each) => each !== subjectsCutoffKey && findRevocation(security, each).untilMs < wallMs)
     .slice(0, deletionsMax);
   const records: MetadataRecord[] = [];
-  // If `wallMs` is from a clock that is ahead, the revoked tokens have not expired. The cutoff then keeps them out.
+  // Even expired entries are merged into a cutoff instead of being dropped. If `wallMs` comes from a clock that is ahead, their
+  // tokens have not really expired.
   if (expired.length > 0) records.push(...replace(security, expired, subjectsCutoffKey));
   else if (isFull) records.push(...replaceOldest(security));
   const atMs = Math.max(wallMs, latestRevocationMs(security, [latestKey]) + 1);
@@ -67,7 +68,7 @@ function replace(security: SecurityTables, keys: readonly string[], cutoff: stri
 
 /** Replaces the oldest entries of the table's largest holder with a cutoff. */
 function replaceOldest(security: SecurityTables): readonly MetadataRecord[] {
-  // The revocations of whole issuers count as one holder, null.
+  // A *holder* is an issuer with the revocations of its subjects. Those of whole issuers together count as one more holder, null.
   const keysByHolder = new Map<string | null, string[]>();
   const subjectKeys: string[] = [];
   for (const key of security.revocations.keys()) {
@@ -79,7 +80,8 @@ function replaceOldest(security: SecurityTables): readonly MetadataRecord[] {
   }
   const [holder, held] = [...keysByHolder].reduce((largest, each) => (each[1].length > largest[1].length ? each : largest));
   const ownCutoff = holder === null ? revocationKey(null) : revocationKey(holder, null);
-  // There may be thousands of issuers. A cutoff for each would free nothing.
+  // A holder gets its own cutoff only if it fills a tenth of the table. With thousands of small issuers, a cutoff for each would
+  // free nothing, so the oldest subjects of all issuers then share one.
   const [cutoff, keys] = held.length >= revocationsMax / 10 ? [ownCutoff, held] : [subjectsCutoffKey, subjectKeys];
   const oldest = keys
     .map((key) => ({ key, ...findRevocation(security, key) }))

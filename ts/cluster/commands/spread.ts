@@ -1,5 +1,8 @@
 // Chooses the nodes for new replicas. The goals, in order of priority: use active nodes, use different racks for one
 // partition, load nodes and shards evenly within the topic, and load them evenly across all topics.
+//
+// A *shard* is one of a node's data threads. A partition's shard on each node follows from its topic ID and its number, so
+// choosing a node also chooses a shard.
 
 import type { NodeState } from '@millrace/protocol/admin/cluster-status';
 import type { Assignments } from '../../model/config/topic-changes.js';
@@ -98,7 +101,11 @@ class Spread {
     this.#inCluster.add(node.nodeId, this.#shardOf(partition, node.shardsCount));
   }
 
-  /** A node's replicas of this topic, adjusted for how far the partition's shard is from the node's average. That matters more with many shards. */
+  /**
+   * The node's count of this topic's replicas, plus a penalty if the partition's shard already has more than the node's average.
+   * The penalty grows with the number of shards. A node with 16 shards and 32 replicas, 3 of them on this shard, costs 32 + 16 /
+   * 8 * (3 - 2) = 34.
+   */
   adjustedCount(partition: number): (node: NodeImage) => number {
     return ({ nodeId, shardsCount }) => {
       const onNode = this.#inTopic.onNode(nodeId);

@@ -52,7 +52,7 @@ export const userCommands = {
   alterUsers: once(object({ changes: array(userChange), fresh }), alterUsers),
   storeInitialUsers: repeatable(object({ users: array(initialUser), fresh }), storeInitialUsers),
   createTokenKey: once(object({ replacesExisting: boolean, fresh }), createTokenKey),
-  // A second copy would revoke the tokens that were issued in between.
+  // `once` forbids sending the command again after a lost response, which would also revoke the tokens issued in between.
   revokeSubject: once(typed<SubjectRevocation>({ name: text, subject: text, atMs: count, untilMs: count }), revokeSubject),
 };
 

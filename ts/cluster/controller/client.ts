@@ -10,11 +10,14 @@ import { type BodyOf, type ControllerRequest, isRepeatable, type RequestName, ty
 interface Call {
   readonly request: ControllerRequest;
   readonly done: (response: ControllerResponse) => void;
-  /** The attempt in flight. A response to any other is ignored. */
+  /** The attempt in flight, with the member ID that it was sent to. A response to an earlier attempt is ignored. */
   attempt: { readonly controller: number } | undefined;
   /** An earlier attempt got no response, and may have taken effect. */
   isMaybeApplied: boolean;
-  /** After this monotonic time it is not sent, because its client may have gone on (packages/client/src/core/changes.ts). */
+  /**
+   * The request is not sent after this monotonic time. Its client may have given up by then and made a later change, which this
+   * one must not overwrite (packages/client/src/core/changes.ts).
+   */
   readonly sendByMs: number;
 }
 

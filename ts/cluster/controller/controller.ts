@@ -79,8 +79,8 @@ export class Controller {
   #isFencing = false;
   #isSpreadingVoters = false;
   /**
-   * The monotonic time at which the pause after a slow batch of commands ends. The pause lets the timer that sends heartbeats
-   * run, which does not make up for ticks that it has missed.
+   * The monotonic time at which the pause after a slow batch of commands ends. The timer that sends Raft's heartbeats runs on
+   * this thread and skips the ticks that it misses, so one slow batch after another would starve it.
    */
   #pauseEndMs = Number.NEGATIVE_INFINITY;
   #gatherEndMs = Number.NEGATIVE_INFINITY;
@@ -171,7 +171,10 @@ export class Controller {
     if (successor !== undefined) this.#raft.transferLeadership(successor.member);
   }
 
-  /** Records the number of voters before one is swapped, so that a successor cannot mistake the extra voter for growth. */
+  /**
+   * Starts moving votes if the voters could cover more racks. A swap briefly adds a voter, so the wanted number is recorded
+   * first. Otherwise the next controller could find four voters instead of three, and grow the quorum to five.
+   */
   #spreadVoters(state: QuorumState): void {
     if (this.#isSpreadingVoters || rackSpreadingChoice(state) === undefined) return;
     this.#isSpreadingVoters = true;
@@ -269,8 +272,9 @@ export class Controller {
   }
 
   /**
-   * This node's own previous run is among them. Left in an ISR while the others are fenced, it would count as a replica
-   * that can commit, and the others would stop being eligible. A node that runs alone has no others.
+   * The nodes to fence: those whose process has died, or that have been silent for a session timeout. This node's own previous
+   * process is among them. Left in an ISR while the others are fenced, it would count as a replica that can commit, and the
+   * others would stop being eligible to lead. A node that runs alone has no others, so it skips that.
    */
   #lostNodes({ nodes }: Image): readonly NodeRun[] {
     const { links, own } = this.#ports;
@@ -330,7 +334,10 @@ export class Controller {
   }
 }
 
-/** Raft refuses proposals while it hands over its leadership, and while too many are uncommitted. Both pass. */
+/**
+ * Raft refuses proposals while it hands over its leadership, and while too many are uncommitted. Both are temporary, so the
+ * sender gets the error that makes it try again.
+ */
 function failureOfProposal({ code, message }: LogFailure): Failure {
   return code === 'not-leader' || code === 'busy' ? notController : { error: 'storage-failed', message };
 }

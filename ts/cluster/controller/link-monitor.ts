@@ -65,7 +65,8 @@ export class LinkMonitor {
     const failing = this.#history.addRound(round);
     if (this.#isSubmitted || (failing.size === 0 && nodes.every(({ failingLinks }) => failingLinks === undefined))) return;
     this.#yieldToBetterVoter(round);
-    // This repeats whenever the image changes, for new partitions and for nodes that are unfenced.
+    // The same failing links are submitted again after any change of the metadata, because they must also be applied to new
+    // partitions and to nodes that are no longer fenced.
     const state = `${replica.raft.appliedIndex} ${JSON.stringify([...failing])}`;
     if (state === this.#settledState) return;
     this.#isSubmitted = true;

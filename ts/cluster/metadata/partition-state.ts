@@ -9,8 +9,9 @@ import { type PartitionImage, unplaced } from './image.js';
 export const epochMax = 2 ** 31 - 1;
 
 /**
- * The state of a partition after its only replica has restarted. The metadata may come from a drive that missed some starts. The
- * leader epoch skips one for each of them, because the log rejects an epoch that it has already used.
+ * The state of a partition after its only replica has restarted. Each start raises the leader epoch, and the partition's log
+ * rejects an epoch that it has already used. But the metadata may come from a drive that missed some starts. So the epoch is also
+ * at least `startCount - 1`, where `startCount` is how often the node has started.
  */
 export function ledAlone(before: PartitionImage, leader: number, startCount: number): PartitionImage {
   const replicas = [leader];

@@ -168,7 +168,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     alterUsers: (changes: readonly UserChange[]) => sender.send('alterUsers', { changes, fresh: fresh() }),
     /** Stores those of the users that the cluster has never stored before. */
     storeInitialUsers: (users: readonly InitialUser[]) => sender.send('storeInitialUsers', { users, fresh: fresh() }),
-    /** Creates the key that signs tokens. Replacing it revokes all of them. */
+    /** Creates the key that signs tokens. Replacing it revokes all tokens. */
     createTokenKey: (replacesExisting: boolean) => sender.send('createTokenKey', { replacesExisting, fresh: fresh() }),
     /** Creates all of the ACLs or none. */
     createAcls: (acls: readonly Acl[]) => sender.send('createAcls', { acls }),
@@ -177,7 +177,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     /** Applies all of the changes or none. */
     alterQuotas: (changes: readonly QuotaChange[], validateOnly: boolean) =>
       sender.send('alterQuotas', { changes }, validateOnly),
-    /** Without a set, deletes the one of that name. */
+    /** Stores a named rule set. If `set` is absent, deletes the one with that name. */
     storeRuleSet: (name: string, set?: RuleSet) => sender.send('storeRuleSet', { name, set }),
     /** Records all of the moves or none. A node that cannot carry one out takes it back, and logs why. */
     moveToShards: (moves: readonly ShardMove[]) => sender.send('moveToShards', { moves }),
@@ -190,7 +190,10 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     planDriveMoves: (nodeId: number | undefined) => balancing.planDriveMoves(nodeId),
     describeQuorum: (): Outcome<QuorumDescription> =>
       new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
-    /** Brings the caller's view up to date. The view changes arrive before the response, because both use one thread channel. */
+    /**
+     * Brings the calling gateway's copy of the metadata up to date. The updates reach it before the response does, because both
+     * use the same channel between the threads.
+     */
     syncMetadata: overlapping(ports.clock, () => syncMetadata(ports)) as () => Outcome<undefined>,
     /** Resolves with the future voters once the choice is recorded. */
     chooseVoters: (request: BodyOf<'chooseVoters'>) => sender.run('chooseVoters', request),

@@ -22,7 +22,7 @@ import { SteadyTime } from './steady-time.js';
 
 /** The node's time, for all its threads. Add the monotonic time to an offset to get a wall-clock time. */
 export interface NodeTime {
-  /** Follows a jump only once that has lasted a minute. */
+  /** The offset for ordinary use. If the cluster's time jumps, it follows only once the jump has lasted a minute. */
   readonly offsetMs: number;
   /** The monotonic time until which `offsetMs` may be used for expiry. Negative infinity if it is not confirmed. */
   readonly confirmedUntilMs: number;

@@ -49,7 +49,7 @@ export class FailedReplicas {
   record(results: readonly HostResult[]): boolean {
     const failures = results.flatMap((result) => ('handle' in result || result.isRemoval === true ? [] : [result]));
     if (this.#partitions.size > 0) for (const result of results) this.#partitions.delete(partitionIdKey(result));
-    // A failure that is retried is one to create the partition, which then never had a record.
+    // Only the creation of a partition is retried, and such a replica never had a record. Any other failure means lost data.
     for (const result of failures) this.#partitions.set(partitionIdKey(result), retryOf(result.failure) !== 'later');
     if (failures.length > 0) this.#reportedImage = undefined;
     return failures.length > 0;
@@ -71,6 +71,8 @@ export class FailedReplicas {
         if (replicas.length === 1 || !replicas.includes(nodeId)) continue;
         const isDataLost = this.#partitions.get(partitionIdKey({ topicId, partition }));
         const shard = replicaShard(shardOf, partition, state, node);
+        // `pause` means that the partition can spare this replica while its disk is full. A shard number of `shardsCount` means
+        // that the replica's drive was not opened.
         const hasFailed =
           isDataLost !== undefined ||
           ((this.#isDiskFull || isOnFullDisk(node, state)) && whenFull(image, topic, state) === 'pause') ||

@@ -47,7 +47,10 @@ import { withDeadline } from './with-deadline.js';
 export interface NodeHandlers {
   /** Serves the lookups of `ControlPlane.lookUp`, for this node or another. */
   readonly lookUp?: (lookups: readonly LogLookup[], done: (results: readonly LookupResult[]) => void) => void;
-  /** Whether this node's disk is close to a stall. Other nodes ask before they give up their own partitions. */
+  /**
+   * Whether this node's disk is close to a stall. A node whose own disk has stalled asks the voters this, and gives up its
+   * partitions only if most of their disks work.
+   */
   readonly isDiskSlow?: () => boolean;
   /** What this node tells another that asks for its settings. */
   readonly localSettings?: () => LocalSettings;
@@ -73,7 +76,10 @@ export interface RequestServerPorts {
   readonly handlers: NodeHandlers;
 }
 
-/** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
+/**
+ * How long a committed command waits for the other nodes to apply it. It does not wait for a slower node to be fenced, which
+ * would take another two seconds.
+ */
 const publishWaitMs = 1000;
 
 /** Carries the requests of ts/broker/repair/peer-requests.ts, which has their schemas. */

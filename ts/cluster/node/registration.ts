@@ -28,7 +28,10 @@ export interface RegistrationPorts {
   onRejected(message: string): void;
 }
 
-/** A clean stop waits this long for each of its two steps. Without them, the other nodes fail over as after a crash. */
+/**
+ * How long a clean stop waits to hand over its partitions, and then its leadership of the metadata quorum. If either times out,
+ * the other nodes fail over as after a crash.
+ */
 const handoverWaitMs = 3000;
 const transferWaitMs = 1000;
 /**
@@ -73,7 +76,8 @@ export class Registration {
     const isFull = this.failedReplicas.isDiskFull;
     if (node === undefined) this.#register();
     else if (node.state === 'fenced') client.call('unfenceNode', runOf(node), this.#beginRequest());
-    // This comes first, so that of two nodes whose disks fill together, the later one knows of the earlier.
+    // A full disk is reported before the replicas that it has made fail. If two nodes' disks fill together, the later one then
+    // knows of the earlier one's.
     else if (isFull !== (node.isDiskFull ?? false)) client.call('setDiskFull', { ...runOf(node), isFull }, this.#beginRequest());
     else if (drives.some((drive) => isOutdated(node, drive)))
       client.call('reportDrives', { ...runOf(node), drives }, this.#beginRequest());

@@ -138,6 +138,7 @@ export function decideStop(cluster: ObservedCluster, request: StopRequest): Resu
   const others = nodes.filter((node) => !stopping.includes(node));
   const working = others.filter(({ nodeId, state }) => state === 'active' && responding.has(nodeId));
   const faults = new LinkFaults(new Map(working.map((node) => [node.nodeId, node])));
+  // A node with a blame of 2 is the likely cause of failing network links, and counts as down. The others all reach each other.
   const staying = new Set(working.flatMap(({ nodeId }) => (faults.blameOf(nodeId) < 2 ? [nodeId] : [])));
   // A node that is already down takes nothing away. One that is catching up does, because its partitions may be waiting for it.
   const running = new Set(

@@ -7,6 +7,9 @@
 //
 // Until step 4 the metadata names the old drive, whose files no step changes. So a crash or a failure at any point loses nothing.
 // If the old drive fails, the controller may create an empty replica on the new one. The move deletes its copy there first.
+//
+// A *shard* is one data thread's store, and belongs to one drive. A *role* makes a replica lead or follow, so a replica without
+// one serves nothing. A *checkpoint* is a shard's durable list of its replicas, from which a restart recovers them.
 
 import type { Clock } from '@millrace/common/clock';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
@@ -131,7 +134,8 @@ export class DriveMover {
     const leaderEpoch = this.#stateOf(name)?.leaderEpoch;
     move.isReady = false;
     const released = await handOver(shard, { step: 'release', partition: name });
-    // Neither a replica nor its coordinator leads twice in one epoch, so an original that stays needs a new one too.
+    // The drive to record if the move fails. The original has stopped serving, and cannot lead again in the same leader epoch.
+    // Recording its old drive starts a new epoch, and is not needed if one has started meanwhile.
     const stay = () => (this.#stateOf(name)?.leaderEpoch === leaderEpoch ? move.from : undefined);
     if (!released.ok) {
       await this.#record(name, stay);
@@ -191,10 +195,11 @@ export class DriveMover {
       result = await this.#adopt(shard, hosted, shard, copy.source);
       if ('failure' in result) throw new Error(result.failure.message);
     } catch (error) {
-      // An offline shard's journal may refer to the copy's files, and recovery would fail without them. Recovery deletes them
-      // later.
+      // If the shard went offline while it adopted the copy, its journal may refer to the copy's files, and the next start would
+      // fail without them. They stay in that case, and the next start deletes them.
       const mayBeAdopted = result !== undefined && 'failure' in result && result.failure.error === 'storage-failed';
-      // A replica that is later created in the same directory would inherit the marker, and the next start would delete it.
+      // Otherwise delete the copy now. It has a marker file that makes the next start delete its directory, which would also
+      // destroy a replica that is later created there.
       if (!mayBeAdopted) await copy.withdraw();
       throw error;
     }

@@ -8,9 +8,9 @@ const retryMinMs = 1000;
 const retryMaxMs = 60_000;
 
 /**
- * Retries partitions that a shard could not create or change because of a transient error, usually a full disk. They are
- * reassigned with backoff, and immediately when disk space returns. Partitions with other errors stay offline until the
- * next start.
+ * Retries partitions that a shard (a data thread's store) could not create or change because of a transient error, usually a full
+ * disk. They are sent to the shard again with backoff, and immediately when disk space returns. Partitions with other errors stay
+ * offline until the next start.
  */
 export class OfflinePartitionRetrier {
   readonly #clock: Clock;
@@ -20,7 +20,7 @@ export class OfflinePartitionRetrier {
   #attemptedMs = Number.NEGATIVE_INFINITY;
   #cancel: (() => void) | undefined;
 
-  /** `assign` reassigns the partitions to their shards. The results come back through `track`. */
+  /** `assign` sends the partitions to their shards again. The results come back through `track`. */
   constructor(clock: Clock, assign: (names: readonly PartitionName[]) => void) {
     this.#clock = clock;
     this.#assign = assign;

@@ -106,7 +106,7 @@ export class MetadataPublisher {
   readonly #heldRemovals: PartitionRole[] = [];
   /** The topics of the held assignments. Their later changes wait too, so that each topic's changes stay in order. */
   readonly #heldTopics = new Set<TopicId>();
-  /** The throttles that each shard has, as JSON. */
+  /** The rate limits for reassignments that were last sent to each shard, as JSON. */
   readonly #throttles = new Map<number, string>();
   #image = emptyImage;
   #isRunning = false;
@@ -276,7 +276,7 @@ export class MetadataPublisher {
 
   #publish(before: Image, after: Image, touched: ReadonlySet<TopicId>, assignments: readonly ShardAssignment[]): number {
     this.#image = after;
-    // Throttles go first, so that no copy starts without its own.
+    // Throttles go before roles, so that a new follower never starts copying a partition without its rate limit.
     this.#sendThrottles();
     for (const update of roleChanges(before, after, touched, this.#layout)) this.#sendRoles(update);
     const names = assignments.flatMap(({ host, remove }) => [...host, ...remove]);
@@ -288,8 +288,8 @@ export class MetadataPublisher {
       (isHeld ? regroup([], this.#layout) : assignments).map(({ shard }) => shard),
     );
     this.#view.holdSettings(before, after, number, assigned);
-    // Gateways must stop routing to deleted topics before the shards remove them. A node that runs alone has nothing else to
-    // say about a topic until its shards have responded.
+    // The view goes out before the assignments, because gateways must stop routing to a deleted topic before the shards remove
+    // it. On a node that runs alone, any other topic with an assignment is published only once the shards have responded.
     const isDue = (topicId: TopicId) => after.nodes.size > 1 || !assigned.has(topicId) || !after.topics.has(topicId);
     this.#view.publish(after, [...touched].filter(isDue));
     if (isHeld) {

@@ -7,6 +7,9 @@
 //   2. A replica has no new role from the entry that moves it until it has arrived. That entry starts a leader epoch, so the old
 //      shard can commit nothing that the new one would not have.
 //   3. A replica that cannot be released stays, and the metadata is changed back to say so.
+//
+// A *shard* is one data thread's store. A move has two halves: the old shard *releases* the replica, and the new one *adopts* it.
+// An *assignment* tells a shard to create, change or delete replicas, and a *role* tells it to lead or follow.
 
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostResult } from '../../model/assignment.js';
@@ -215,7 +218,8 @@ export class ShardMover {
     const drive = driveOfShard(nodes.get(nodeId)?.drives ?? [], shard);
     if (drive === undefined || !isOffline(drive) || (this.#driveOf({ topicId, partition }) ?? drive.id) === drive.id)
       return false;
-    // The metadata of a replica that was found has named another drive all along.
+    // For a `found` replica, the metadata has named another drive from the start, so that shows nothing. It counts as given up
+    // only once the controller has marked it as emptied.
     return kind !== 'found' || topics.get(topicId)?.partitions[partition]?.emptied.includes(nodeId) === true;
   }
 

@@ -44,7 +44,10 @@ export interface BootstrapPorts {
  * longer.
  */
 const duplicateExtraTicks = 20;
-/** A cluster whose voters were all wiped dials their addresses every 250 ms. They wait for that before they found another. */
+/**
+ * If all voters of a cluster have lost their disks, its other nodes still dial them every 250 ms. A blank voter waits this many
+ * ticks of 100 ms for such a call before it founds a second cluster.
+ */
 const foundingTicksMin = 4;
 
 /**
@@ -63,9 +66,15 @@ export class Bootstrap {
   #isAsking = false;
   #offeredMemberId = noMember;
   #admission: Admission | undefined;
-  /** The recovered cluster that this node joins as a survivor. */
+  /**
+   * After a lost quorum, `millrace cluster recover` makes the surviving nodes form a new cluster (recovery.ts). This is its ID,
+   * if this node is such a *survivor* and joins it with its data.
+   */
   #successorId: string | undefined;
-  /** The targets before a recovery. This run keeps dialling them, because the settings of a wiped node may name no survivor. */
+  /**
+   * The addresses that this node dialled before a recovery. It keeps dialling them, because a node that returns with an empty
+   * disk may have no survivor's address in its settings.
+   */
   #formerTargets: readonly { readonly nodeId: number; readonly address: string }[] = [];
   /** The cluster ID under which the current links were opened. */
   #linkedClusterId = '';
@@ -199,8 +208,9 @@ export class Bootstrap {
     this.#duplicateTicks = message === undefined ? 0 : this.#duplicateTicks + 1;
     if (message !== undefined && this.#duplicateTicks >= links.silentTicksMax + duplicateExtraTicks)
       onFatal('wrongUsage', message);
-    // One node that disagrees may be the one that is wrong.
-    // The nodes that a recovered cluster has left behind are wrong, however many they are.
+    // A single refusal may come from a node that is misconfigured itself. This node exits only if the `--join` address or a
+    // majority of `--quorum` refuses it. After a recovery, `wrong-cluster` never counts: it comes from nodes that are still in
+    // the old cluster, however many they are.
     const isRecovery = replica.image.recovery !== undefined || this.#successorId !== undefined || this.#ports.isRecovering();
     const codes = isRecovery ? ['unsupported-version'] : ['wrong-cluster', 'unsupported-version'];
     const refusals = failures.filter(({ code }) => codes.includes(code));

@@ -66,7 +66,8 @@ export class Campaigner {
       this.#ticksLeft = this.#votingTicks;
       this.#votingTicks = Math.min(2 * this.#votingTicks, this.#votingTicksMax);
     } else if (this.#ticksLeft > 0) {
-      // No vote leaves this node before its sync ends, and the other voters' disks may be just as slow.
+      // The wait grows while this node's disk is still writing. Its vote is sent only after that sync, and the other voters'
+      // disks may be just as slow.
       this.#ticksLeft = Math.min(this.#ticksLeft + (this.#raft.isWriting ? 2 : -1), this.#votingTicksMax);
     } else {
       this.#raft.campaign();

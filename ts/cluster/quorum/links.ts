@@ -349,7 +349,8 @@ export class ControlLinks {
         this.#dial(target);
       });
       const wasSlow = this.#ticks > startTick + ticksIn(retryMaxMs);
-      // A run that is still called a duplicate after a few seconds exits, so it must not wait with its next attempt.
+      // A restarted node is rejected as a duplicate while its previous run still looks alive, and exits if that lasts a few
+      // seconds. So its next dial must not be postponed.
       const mayWait = !result.ok && result.error.code !== 'duplicate-node-id';
       if (mayWait && (wasSlow || target.retryMs === retryMaxMs)) this.#postpone(target);
       target.retryMs = Math.min(2 * target.retryMs, retryMaxMs);

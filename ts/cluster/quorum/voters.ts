@@ -36,6 +36,7 @@ export function nextVoterChange(state: QuorumState): MemberChange | undefined {
   const { nodes, voterChoice } = state.image;
   const quorumOf = (member: number) => {
     const quorum = nodes.get(nodeOf(member))?.departure === undefined ? state.quorumOf(member) : undefined;
+    // An empty list says that the member is connected, but that its `--quorum` asks for no vote.
     return quorum && voterChoice ? [] : quorum;
   };
   const requested = nextMemberChange(state.members, state.commitIndex, quorumOf);
@@ -43,7 +44,8 @@ export function nextVoterChange(state: QuorumState): MemberChange | undefined {
   if (voterChoice !== undefined) return changeTowards(state, targetVoters(state, voterChoice));
   const promoted = promotion(state);
   const demoted = demotion(state);
-  // A voter that is down goes first. Beside it, the replacement would be one more node without which nothing commits.
+  // A leaving voter that is down loses its vote before its replacement gets one. With voters 1, 2 and a dead 3, adding 4 first
+  // would make the majority three of four, so every running voter would be needed for each commit.
   const down = state.members.find((each) => each.isVoter && !stayingVoters(state).includes(each) && !isRunning(state, each));
   if (promoted !== undefined && down !== undefined && isDispensable(state, down)) return { kind: 'demote', member: down.member };
   return promoted ?? demoted;

@@ -16,24 +16,33 @@ import type { RunIdentity } from './run-identity.js';
 const witnessRequest = object({
   hasStoppedCleanly: boolean,
   /**
-   * How long the new run has held the node's ports. It answers no handshake during recovery, but no other run fits into that
-   * time.
+   * How long the restarted process has held the node's ports. It answers no handshake while it recovers its data, so the witness
+   * cannot observe it then. But no other process of that node can have run in that time.
    */
   ageMs: optional(count),
 });
 type WitnessRequest = TypeOf<typeof witnessRequest>;
 export const witnessCall = { name: 'witness', request: witnessRequest, response: boolean };
 
-/** In a longer time that this node did not observe, another could have started, committed entries and crashed. */
+/**
+ * If this node was paused for longer, it forgets what it has seen. Another voter could have restarted, committed entries and
+ * crashed again meanwhile.
+ */
 const pauseMsMax = 1000;
-/** An idle link is silent for up to ten ticks. */
+/**
+ * How many ticks of 100 ms a voter may go unobserved. It exceeds ten, because a healthy idle connection is silent for that long.
+ */
 const unobservedTicksMax = 15;
 
+/** What this node has observed of one *run* of a voter, which is one life of its process. */
 interface SeenRun {
   readonly run: RunIdentity;
   /** This node has every entry that was committed with the help of the run. */
   hasItsEntries: boolean;
-  /** A fencing that came before the run's end does not show that. */
+  /**
+   * Whether the run was already fenced when it was last connected. Seeing a dead run being fenced proves `hasItsEntries`, because
+   * that entry follows all that the run helped to commit. An earlier fencing proves nothing.
+   */
   readonly wasFenced: boolean;
   /** Ticks in which the run was neither heard nor known to be dead. */
   unobservedTicks: number;

@@ -261,7 +261,10 @@ export class Serving {
     this.#inTransactions.clear();
   }
 
-  /** The cluster drops the result of every regular expression that is not asked for here. */
+  /**
+   * Marks the consumer groups and share groups for a new assignment. It also calls `matchesOf` for every subscription and ignores
+   * the result, because `cluster` evicts the cached matches of any regular expression that is not used during this callback.
+   */
   #onClusterChange(): void {
     const { cluster } = this.#options;
     for (const entry of this.#groups.values()) {

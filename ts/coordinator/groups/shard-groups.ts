@@ -139,6 +139,8 @@ export class ShardGroups implements GroupCoordinator {
         yield;
       }
     const chosen = this.#seriesSelector.choose(all);
+    // An offset is *idle* if no member subscribes to its topic. Those take turns, about `idlePerReport` in each report, and the
+    // rest are only named in `waiting`.
     const reportsPerCycle = Math.ceil(chosen.filter(({ isIdle }) => isIdle).length / idlePerReport);
     const waiting: GroupTopic[] = [];
     this.#reportsCount += 1;

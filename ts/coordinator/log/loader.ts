@@ -52,7 +52,7 @@ type Phase<S> =
   | { readonly name: 'backoff'; readonly error: Unavailable; readonly cancel: () => void }
   | { readonly name: 'closed' };
 
-/** Failures after which the view change that closes this coordinator is already on its way. */
+/** Failures which show that another node leads the partition. The metadata update that closes this coordinator is on its way. */
 const leadershipErrors: ReadonlySet<Failure['error']> = new Set(['not-leader', 'leader-changed']);
 /** Failures that end as soon as other nodes return, so that a long backoff would only prolong the outage. */
 const replicationErrors: ReadonlySet<Failure['error']> = new Set([

@@ -15,9 +15,9 @@ const retryDelayMs = { min: 5, max: 250 };
 const inFlightMax = 256;
 
 /**
- * Failures that leave nothing to do. The coordinator's view had each partition when it was added, so one that is missing now
- * was deleted. A partition that knows a later epoch of the producer has already ended this transaction. A read-only
- * partition rejects a marker only if it has none of the records.
+ * Failures after which the marker is not needed. Each partition existed when it was added to the transaction, so one that is
+ * missing now was deleted. A partition that knows a later epoch of the producer has already ended this transaction. A read-only
+ * partition rejects a marker only if it has none of the transaction's records.
  */
 const finalErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'unknown-topic',

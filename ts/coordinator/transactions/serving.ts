@@ -94,7 +94,10 @@ export class Serving {
     return { error: 'policy-violation', message };
   }
 
-  /** A partition that this thread's view lacks would be taken for deleted, and would never get its marker. */
+  /**
+   * Rejects a partition that this thread's copy of the metadata does not have yet. When the transaction ends, it would be taken
+   * for a deleted one, and would never get its marker.
+   */
   #checkPartitions(partitions: readonly AddedPartition[]): Failure | undefined {
     const missing = partitions.find((each) => !this.#options.partitions.exists(each));
     return (
@@ -109,6 +112,7 @@ export class Serving {
   #apply(requestId: number, call: RuleCall, freshProducerId?: number): void {
     const { clock, settings } = this.#options;
     const id = call.request.transactionalId;
+    // Above `sizeMax`, new IDs are rejected. Above twice that, no transaction may add a partition either.
     const partitionsSizeMax = this.table.size > 2 * settings.sizeMax ? 0 : this.#partitionsSizeMax(id);
     const producerIdsStart = this.#options.producerIdsStart?.() ?? 0;
     const context = { wallMs: clock.wallMs(), freshProducerId, partitionsSizeMax, producerIdsStart };

@@ -17,7 +17,10 @@ const kinds: readonly Kind<MetadataRecord>[] = [...catalogKinds, ...protobufKind
 const byType = new Map(kinds.map((kind) => [kind.type, kind]));
 const byNumber = new Map(kinds.map((kind) => [kind.kind, kind]));
 
-/** The highest kind that each metadata version has, from version 1. Higher kinds belong to the version after the last. */
+/**
+ * The highest record kind of each metadata version before the current one, starting with version 1. It is empty while there is
+ * only one version. With [30], kinds above 30 would need version 2.
+ */
 const lastKinds: readonly number[] = [];
 
 /** The lowest metadata version in which the record may be written. */

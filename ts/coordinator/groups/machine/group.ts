@@ -55,8 +55,9 @@ export interface Group {
   readonly pending: PendingIds;
   readonly sessions: Map<string, Session>;
   /**
-   * For each server of a request/reply group, the monotonic time at which the requests that it runs count as abandoned. The
-   * entries are in the order of the servers' last commits. See request-progress.ts.
+   * Only for Millrace's request/reply feature, in which the members are *servers* and the records are requests. For each server,
+   * the monotonic time at which the requests that it runs count as abandoned. The entries are in the order of the servers' last
+   * commits. See request-progress.ts.
    */
   readonly servers: Map<string, number>;
   /** Monotonic time of the replay that restored the group. */

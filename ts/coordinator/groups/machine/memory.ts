@@ -43,7 +43,8 @@ export function addsToGroup(request: GroupRequest, group: Group | undefined): bo
       return group !== undefined && shares?.get(request) === undefined;
     case 'writeShareState':
       if ((request.parked?.length ?? 0) > (request.unparkedIds?.length ?? 0)) return true;
-      // Records that return from a page must be able to finish, because that frees memory.
+      // A *page* holds a share group's delayed records apart from the partition's state. When they are due, they move back and
+      // the state grows. That is always allowed, because they must be able to finish to free their memory.
       if (shares?.hasPages(request) === true) return false;
       return request.state.unfinished.length > (shares?.get(request)?.state?.unfinished.length ?? 0);
     case 'alterShareOffsets':

@@ -192,7 +192,8 @@ export function forgetTopic(context: StepContext, { topic, topicId }: DeletedTop
   const inTransactions = [...pending.records()].filter((record) => record.topic === topic);
   const candidates = [...(offsets.get(topic) ?? []), ...inTransactions.map((each) => [each.partition, each.committed] as const)];
   const belongsToDeleted = (committed: CommittedOffset | undefined) => committed === undefined || committed.topicId === topicId;
-  // A tombstone would also remove a partition's offsets for the new topic. The old ones beside them are hidden by their ID.
+  // A tombstone removes all of a partition's offsets, committed and pending. If one of them already belongs to a new topic with
+  // the same name, the partition gets no tombstone. `unlessStale` then hides the deleted topic's offset by its topic ID.
   const kept = new Set(candidates.filter(([, committed]) => !belongsToDeleted(committed)).map(([partition]) => partition));
   for (const [partition] of candidates) if (!kept.has(partition)) forgetOffset(context, topic, partition);
 }

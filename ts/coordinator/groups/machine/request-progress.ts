@@ -58,7 +58,8 @@ export function commitProgress(context: StepContext, request: CommitProgressRequ
   if (typeOf(group) === 'share') return failed(wrongType(group.groupId, 'consumer'));
   const addedCount = partitions.filter(({ partition }) => group.stored.offset(topic, partition) === undefined).length;
   if (offsetsCount + addedCount > offsetsMaxOf(settings, group.groupId)) return failed({ error: 'invalid-commit-offset-size' });
-  // If this server's commit is late, the coordinator may have stalled, and the commits of the others follow in a moment.
+  // A commit that arrives in the last quarter of its server's timeout may have been delayed by a stall of the coordinator. The
+  // other servers' commits would then be delayed too, so this response declares none of their requests abandoned.
   const isLate = (group.servers.get(request.serverId) ?? Number.POSITIVE_INFINITY) - now.monotonicMs < request.timeoutMs / 4;
   if (!renewServer(context, request)) return failed({ error: 'group-max-size-reached' });
   const isMember = modern?.members.has(memberId) === true;
@@ -89,7 +90,10 @@ function renewServer(
   return true;
 }
 
-/** After a replay, every server gets as long to report as the one that asks. */
+/**
+ * Deadlines are only in memory. A server that has not reported since this coordinator loaded the group gets `timeoutMs`, the
+ * timeout of the calling server, counted from that load.
+ */
 function isAlive({ group, now }: StepContext, serverId: string, timeoutMs: number): boolean {
   return serverId !== noServer && now.monotonicMs < (group.servers.get(serverId) ?? group.loadedAtMs + timeoutMs);
 }
@@ -106,7 +110,7 @@ function commitPartition(
   const current = stored.modern?.currentOf(memberId);
   const isOwner = current !== undefined && [current.assigned, current.revoking].some((held) => holds(held, topicId, partition));
   const committed = unlessStale(stored.offset(topic, partition), topicId);
-  // The caller was authorized for the topic's name.
+  // The ACLs were checked for the topic's name, so nothing is stored unless the topic ID belongs to that name.
   const isNamed = context.cluster.topicById(topicId)?.name === topic;
   const before = committed === undefined ? (isOwner && isNamed ? initialProgress(reported) : undefined) : decode(committed);
   if (before === undefined) return nothingStored;
@@ -147,6 +151,7 @@ function update(before: Progress, report: ReportedProgress & { serverId: string;
   for (const [offset, id] of unfinished) if (id === serverId && !running.has(offset)) unfinished.set(offset, noServer);
   if (!isOwner && before.ownerId !== serverId) return before;
   const claims = [...running].filter((offset) => offset < next.offset).sort(ascending);
+  // Halve the number of running requests that are listed until the metadata fits. `next` stops at the first one that is left out.
   for (let count = claims.length; ; count >>= 1) {
     const unlisted = claims.slice(count).find((offset) => !unfinished.has(offset)) as Offset | undefined;
     const progress = {

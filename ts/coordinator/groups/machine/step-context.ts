@@ -21,7 +21,10 @@ type Producer = NonNullable<CommitRequest['producer']>;
 export interface Reply {
   readonly requestId: RequestId;
   readonly response: GroupResponse;
-  /** A hint reveals no state, so it does not wait for any record. */
+  /**
+   * Set for the response to `awaitChange`, a long poll that only tells a member whether to send a heartbeat now. It reveals no
+   * state, so it does not wait for any record to be durable.
+   */
   readonly isHint?: boolean;
 }
 

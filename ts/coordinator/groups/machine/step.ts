@@ -162,7 +162,7 @@ export function step(
     endChangedPolls(context, modern);
     downgradeIfPossible(context, modern);
   }
-  // A group that has become a classic one must not use the result if it is converted again.
+  // Drop an unfinished assignment if the group has become a classic one. It would be stale if the group became modern again.
   if (group.stored.modern === undefined) group.runningAssignment = undefined;
   return context;
 }

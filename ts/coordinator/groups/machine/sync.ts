@@ -32,7 +32,8 @@ function validateSync(group: Group, request: SyncRequest): Member | GroupError {
   const member = group.members.validate(request.memberId, request.instanceId);
   if (typeof member === 'string') return member;
   if (request.generationId !== group.generationId) return 'illegal-generation';
-  // A member that joined just before a downgrade names its own first protocol. A mismatch would be fatal to it.
+  // This comes before the check of the protocol. A member that joined while this was still a KIP-848 consumer group names its own
+  // first protocol, which may not be the group's. `inconsistent-group-protocol` would be fatal to it, so it is told to rejoin.
   if (group.state.name === 'PreparingRebalance') return 'rebalance-in-progress';
   const { protocolType = group.protocolType, protocolName = group.protocolName } = request;
   return protocolType === group.protocolType && protocolName === group.protocolName ? member : 'inconsistent-group-protocol';

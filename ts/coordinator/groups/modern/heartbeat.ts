@@ -53,8 +53,9 @@ export function modernHeartbeat(
 }
 
 /**
- * Kafka has `group-id-not-found` for all of these, which its clients treat as fatal. But a member that was cut off for a long
- * time may find its group deleted or converted to a classic one, and only needs to join again.
+ * The error for a heartbeat whose group is missing, classic or of the other modern type. Kafka returns `group-id-not-found` in
+ * all three cases, which its clients treat as fatal. But a member that was cut off for a long time may find its group deleted or
+ * converted to a classic one, and only needs to join again, so those two cases get `unknown-member-id`.
  */
 export function notInGroup(type: ModernGroupType, request: ConsumerHeartbeat, modern?: ModernState): GroupRejection {
   if (modern !== undefined) return wrongType(request.groupId, type);

@@ -1,3 +1,7 @@
+// Admission checks for the members of a KIP-848 consumer group or a share group. They run before a join or a heartbeat changes
+// anything, and guard against two dangers. A member's record could be too large for a batch of `__consumer_offsets`, or for the
+// decoder that loads it again. And too many different subscriptions could make the assignor hold up the thread.
+//
 // The last two functions tell ../machine/memory.ts whether a request can make the group use more memory.
 
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
@@ -20,10 +24,6 @@ import {
   topicsCountOf,
   topicsOf,
 } from './subscriptions.js';
-
-// Admission checks for the members of a KIP-848 consumer group or a share group. They run before a join or a heartbeat changes
-// anything, and guard against two dangers. A member's record could be too large for a batch of `__consumer_offsets`, or for the
-// decoder that loads it again. And too many different subscriptions could make the assignor hold up the thread.
 
 /** The most topics that a member can subscribe to by name. */
 export const topicNamesMax = 20_000;

@@ -1,3 +1,6 @@
+// Adds, updates and removes the members of a *modern* group, which is a KIP-848 consumer group or a share group, and keeps their
+// sessions. heartbeat.ts calls it for members of the new protocol, and classic-members.ts for those that still use JoinGroup.
+//
 // A change that affects the assignment has three steps in a fixed order: raise the group epoch, record the change, and compute
 // the *target assignment*, the partitions that each member should end up with (target.ts).
 
@@ -12,9 +15,6 @@ import { type Report, reconcile } from './reconcile.js';
 import { type ModernState, newSession, type Session } from './state.js';
 import { areSameSubscription, subscriptionOf } from './subscriptions.js';
 import { bumpEpoch, updateTarget } from './target.js';
-
-// Adds, updates and removes the members of a *modern* group, which is a KIP-848 consumer group or a share group, and keeps their
-// sessions. heartbeat.ts calls it for members of the new protocol, and classic-members.ts for those that still use JoinGroup.
 
 /** A member as a request describes it. */
 export interface Candidate {

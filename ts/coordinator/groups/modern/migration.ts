@@ -43,7 +43,8 @@ function upgrade(context: StepContext, type: ModernGroupType, principal: Princip
     const message = `Cannot upgrade classic group ${group.groupId} to a consumer group, because ${converted}.`;
     return { error: 'group-id-not-found', message };
   }
-  // The names in a classic group have never been authorized, and the converted group would show which of them exist.
+  // No ACL was checked for the topic names in a classic group's subscriptions. After the conversion, its assignment would show
+  // which of those topics exist, so the caller must be allowed to describe them all.
   if (!mayDescribe(context.cluster, principal, converted.flatMap(topicNamesOf))) {
     const message = 'Upgrading a classic group needs the describe permission on all topics of its members.';
     return { error: 'topic-authorization-failed', message };
@@ -171,7 +172,10 @@ export function downgradeIfPossible(context: StepContext, modern: ModernState): 
   if (members.size <= settings.groupSizeMax) downgrade(context, modern, members);
 }
 
-/** The stored group has no leader, which makes a replay start the rebalance again. */
+/**
+ * Turns a consumer group into a classic group with these members, and starts a rebalance. The group is stored without a leader,
+ * so a coordinator that loads it after a crash starts that rebalance again.
+ */
 export function downgrade(context: StepContext, modern: ModernState, members: Iterable<Member>): void {
   const { group } = context;
   for (const member of members) {

@@ -24,8 +24,9 @@ export function bumpEpoch(context: StepContext, modern: ModernState, reason: str
 }
 
 /**
- * Gives an epoch to the targets that a crash may have left half written. Members reconcile with them until the next assignment,
- * and only a new epoch fences their commits for the partitions that they give up.
+ * Called after a load if a crash may have left only some members' new targets in the log. Members move towards those targets
+ * until the next assignment, and may give up partitions. Only a higher member epoch fences their commits for those partitions. So
+ * the partial targets count as the result of the current epoch, and a new group epoch asks for a complete assignment.
  */
 export function adoptPartialTarget(context: StepContext, modern: ModernState): void {
   const value = { epoch: modern.epoch, assignedAtMs: context.now.wallMs };
@@ -155,7 +156,8 @@ function* assignorInputOf(
 ) {
   const members: AssignorMember[] = [];
   const partitionCounts = new Map<TopicId, number>();
-  // Part of the hash, because a regular expression may start to match a topic that another member already subscribes to.
+  // The hash also covers what each subscription resolves to. A regular expression may start to match a topic that another member
+  // already subscribes to, which needs a new assignment although the group's set of topics is the same.
   let seed = 0;
   for (const subscription of subscriptions) {
     const found = topicsOf(cluster, subscription, topicsMax);

@@ -52,7 +52,10 @@ const epochValues = {
 };
 const targetEpochValue = valueCodec('target epoch', { epoch: int32, assignedAtMs: int64.tagged(0) });
 
-/** Kafka's record has neither field. The tags are far above Kafka's own, so that they cannot collide. */
+/**
+ * Millrace adds two tagged fields to Kafka's member record: the principal that sent the regular expression, and the member's own
+ * session timeout. Their tags are far above Kafka's, so that they cannot collide.
+ */
 const principalTag = 10_000;
 const ownTimeout = { sessionTimeoutMs: int32.tagged(10_001).default(0) };
 const scopeEntries = rows({ resourceType: string, patternType: string, resourceName: string, operation: string });

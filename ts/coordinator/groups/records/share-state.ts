@@ -1,3 +1,6 @@
+// The state of a share partition. Kafka keeps this in a topic of its own, so the record type is ours. It lies far above
+// Kafka's types, and Kafka's tools skip it like any unknown type.
+//
 // A *share partition* is one partition as consumed by one share group (KIP-932). Its state is the next offset to deliver, and the
 // *unfinished* ranges below that, each with its delivery count. Records that wait out a long delay can be *parked*: they move
 // into *pages*, which are further records of this type, so that the main record stays small. The leader epoch, state epoch and
@@ -9,9 +12,6 @@ import { isOffset, type Offset } from '@millrace/protocol/offset';
 import { shareLimits } from '@millrace/protocol/shares';
 import { archiveCauses, pageLimits, type SharePartitionKey, type ShareState } from '../../../model/groups/share-requests.js';
 import { VersionedCodec } from './stored.js';
-
-// The state of a share partition. Kafka keeps this in a topic of its own, so the record type is ours. It lies far above
-// Kafka's types, and Kafka's tools skip it like any unknown type.
 
 /** A share partition's state and the fences for its writer. */
 export interface StoredShare {

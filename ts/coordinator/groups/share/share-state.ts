@@ -69,7 +69,10 @@ function readPage({ group }: StepContext, request: Request<'readSharePage'>): Gr
   return page === undefined ? failed({ error: 'fenced-state-epoch' }) : ok(page);
 }
 
-/** A call may be repeated, and the first attempt may then arrive after a later write. */
+/**
+ * Stores the leader's state. A leader may retry a write, whose first attempt can then arrive after a later write. So a `version`
+ * that is not above the stored one succeeds without a change.
+ */
 function write(context: StepContext, request: Request<'writeShareState'>): GroupResponse<'writeShareState'> {
   const { stateEpoch, version, state, parked = [], unparkedIds = [] } = request;
   const stored = context.group.stored.shares.get(request);
@@ -78,7 +81,8 @@ function write(context: StepContext, request: Request<'writeShareState'>): Group
     return failed({ error: 'invalid-request', message: 'The state has ranges out of order, or a number out of range.' });
   if (state.unfinished.length * storedRangeSize > context.settings.groupSizeMax) return failed(tooManyRanges);
   if (version <= stored.version) return ok(undefined);
-  // In this order, every prefix of the log has each unfinished record in the state or in a page.
+  // Write new pages first, then the state, and delete old pages last. Wherever a crash cuts these records off, each unfinished
+  // record is then still in the state or in a page.
   for (const page of parked) store(context, request, { ...stored, state: page.state }, page.id);
   store(context, request, { ...stored, version, state });
   for (const id of unparkedIds) store(context, request, undefined, id);

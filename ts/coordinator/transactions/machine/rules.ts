@@ -33,7 +33,10 @@ export interface RuleContext {
   readonly freshProducerId: number | undefined;
   /** Limit on `sizeOfPartitions`. */
   readonly partitionsSizeMax: number;
-  /** Lower producer IDs are from before a cluster recovery, so partitions may know later epochs of them than the coordinator. */
+  /**
+   * The first producer ID issued since the cluster was rebuilt after a lost quorum, or 0. The rebuild may have lost the latest
+   * epochs of lower IDs, which partitions still know. So `init` replaces such an ID instead of raising its epoch.
+   */
   readonly producerIdsStart: number;
 }
 
@@ -188,7 +191,10 @@ export function abort(
   return respond(true, fence(transaction, wallMs, false));
 }
 
-/** Aborts the ongoing transaction under a new epoch, so that the markers also stop its producer's later writes. */
+/**
+ * Aborts the ongoing transaction under a new epoch, so that the markers also stop its producer's later writes. With `mayRecover`,
+ * the old epoch is remembered, so that its producer can still obtain the new one instead of being fenced for good.
+ */
 export function fence(transaction: Transaction, wallMs: number, mayRecover: boolean): Transaction {
   return withNextEpoch(prepare(transaction, false, wallMs), mayRecover);
 }

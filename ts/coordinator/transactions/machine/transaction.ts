@@ -21,7 +21,9 @@ export interface Transaction extends ProducerIdentity {
   /** Wall-clock times. */
   readonly startedMs: number;
   readonly updatedMs: number;
-  /** The flow of the last change. It is 2 if ending the transaction raised the epoch. */
+  /**
+   * The transaction protocol (KIP-890) of the last change: 0 is the classic one, and 2 raises the epoch when a transaction ends.
+   */
   readonly transactionVersion: TransactionVersion;
   /** The producer ID that the current one replaced. */
   readonly previousProducerId: number;
