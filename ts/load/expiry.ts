@@ -83,8 +83,10 @@ export class RetentionCheck {
 }
 
 /**
- * Finds the keys of one partition whose last record is missing, which compaction cannot explain. A producer uses its keys in
- * turn, so a record's number gives its key. Producers have no common order, so the last record of any of them will do.
+ * Finds the keys of one partition whose last record is missing, which compaction cannot explain. Each producer numbers its
+ * records, which form a sequence, and cycles through the keys, so a record's number gives its key. With 3 keys and 10
+ * acknowledged records, numbers 7 to 9 are the last of their keys. Producers have no common order, so the last record of any of
+ * them will do.
  */
 export class LastRecords {
   readonly missingKeys = new Set<number>();

@@ -36,7 +36,10 @@ export function longestStalls(stalls: readonly Stall[]): Stall[] {
   return kept;
 }
 
-/** The stalls of which at least half, and a second, lies outside the times in `busy`. Those do not overlap. */
+/**
+ * Keeps the stalls that last at least a second, and at least half of their time, outside the periods in `busy`. Those periods
+ * must not overlap each other.
+ */
 export function stallsBeyond(stalls: readonly Stall[], busy: readonly Stall[]): Stall[] {
   return stalls.filter(
     (stall) =>
@@ -129,7 +132,8 @@ export async function watchEvents(
     const topology = await unlessAborted(describe(), ended).catch(() => undefined);
     cancel();
     if (!ended.aborted) log.add((topology === undefined ? askedMs : nowMs()) / 1000, topology, refusingIds());
-    // The first request competes with the start of the load, so the second follows soon in any case.
+    // The first request competes with the start of the load, and may be slow. So the wait below is also limited by the time since
+    // the start, which makes the second request follow soon.
     intervalMs = Math.max(intervalsMs.min, Math.min(intervalMs, (nowMs() - askedMs) * intervalFactor));
     await sleep(systemClock, Math.min(intervalMs, intervalsMs.min + askedMs), ended);
   }

@@ -321,7 +321,7 @@ class KafkaReader {
     } else fail(error);
   }
 
-  /** Continues at the start of the log. The read-back decides whether the deleted records are lost. */
+  /** Continues at the start of the log. Whether the deleted records count as lost is decided after the run (read-back.ts). */
   async #skipDeleted(position: Position): Promise<void> {
     const { partition, fetchOffset } = position;
     position.fetchOffset = await listOffset(this.#session, this.#topic, partition, logStartTimestamp);

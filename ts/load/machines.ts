@@ -118,8 +118,8 @@ export class Machines {
   }
 
   /**
-   * Whether this machine's last message has created the topic again, after another machine deleted it. The new topic then ends
-   * before the offset up to which this machine has read.
+   * Whether this machine's last message has auto-created the topic again, after another machine deleted it. The new topic then
+   * ends before the offset up to which this machine has read.
    */
   async #hasRecreatedTopic(): Promise<boolean> {
     if (this.#hasForeignRecord || !this.#machines.has(this.#id)) return false;

@@ -258,6 +258,7 @@ export class Producers {
     const { warmupSeconds } = this.#workload;
     const rampIndex = index - rate * warmupSeconds;
     if (slope === 0 || rampIndex <= 0) return this.firstDueUs + (index * 1e6) / rate;
+    // Solves rate * t + slope * t^2 / 2 = rampIndex for t, the seconds since the warm-up.
     return this.firstDueUs + 1e6 * (warmupSeconds + (Math.sqrt(rate ** 2 + 2 * slope * rampIndex) - rate) / slope);
   }
 
@@ -297,6 +298,7 @@ export class Producers {
     const isFull = delivery === 'request' || batch.records.size + recordSize + recordOverhead > batchSize;
     if (isFull) {
       this.#send(outbox);
+      // This makes the next record count as a new round, so that it goes to the next partition.
       producer.round = -1;
     }
     if (isFull || this.#rate > 0) this.#nextProducer = (this.#nextProducer + 1) % this.#producers.length;

@@ -74,7 +74,10 @@ export class ReadBack {
     });
   }
 
-  /** Checks the log start offsets during the run. By its end, a record that was deleted too early may be due for retention. */
+  /**
+   * Checks the log start offsets during the run. Checking only at the end would miss a record that was deleted too early, because
+   * by then it may be old enough for retention.
+   */
   async watch(ms: number, counts: SequenceCounts): Promise<void> {
     for (const each of this.#partitions) each.retention.addSent(ms, this.#sentCount(each, counts));
     // The number of transaction markers and of repeated replies is known only at the end.
@@ -134,6 +137,7 @@ export class ReadBack {
     if (findings.lost > 0) await retention.refreshConfigs();
     const supersededCount = limitsOf(retention.configs).isCompacted ? findings.lost - last.missingKeys.size : 0;
     const dueCount = Math.max(0, empty.deletedCount - retention.prematureCount);
+    // Missing records count as expired only as far as there are empty offsets, and compaction or retention explains them.
     const expired = Math.min(findings.lost, empty.count, supersededCount + dueCount);
     const lost = findings.lost - expired;
     if (expired > 0 && workload.isTransactional)

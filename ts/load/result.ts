@@ -229,7 +229,8 @@ export function combine(workload: Workload, machines: readonly MachineResult[], 
     outages: stalls.filter((stall) => isOutage(stall, events)),
     stalls: stalls.filter((stall) => !isOutage(stall, events)),
     events,
-    // A stall decides the figures of a paced run, and retrying and catching up keep the generator busy.
+    // In a run with a target rate, a stall (a long wait for acknowledgements) explains the figures. The generator is then busy
+    // because it retries and catches up, so it is not reported as the bottleneck.
     generatorBottleneck: stalls.length > 0 && workload.rate > 0 ? undefined : generatorBottleneck(workload, generators, latency),
     notes: [...new Set([...workload.notes, ...machines.flatMap(({ notes }) => notes)])],
     failure: machines.find(({ failure }) => failure)?.failure,
@@ -288,7 +289,8 @@ function generatorBottleneck(
 }
 
 /**
- * The p99 that thresholds and `--find-max` apply to: the higher of acknowledgement and end to end. A backlog has only the former.
+ * The p99 that thresholds and `--find-max` apply to: the higher of acknowledgement and end to end. If consumers start late to
+ * read a backlog, only acknowledgement counts.
  */
 export function judgedP99Ms({ workload, latency }: Figures): number | undefined {
   const acknowledgement = latency.acknowledgement?.p99Ms;

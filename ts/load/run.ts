@@ -192,7 +192,7 @@ export class LoadRun {
           () => undefined,
         );
       } else if (idleMs > (this.#failure === undefined ? patienceMs : patienceAfterFailureMs)) break;
-      // A sample without records must follow the last record, so that a duplicate behind it is seen too.
+      // Finish only after a sample in which nothing arrived, so that a duplicate that follows the last record is seen too.
       else if (idleMs > 0 && sent === acknowledged) isComplete = (await this.#check(early?.removed)).findings.undelivered === 0;
       if (isComplete || early !== undefined || idleMs < suspicionMs || sent > acknowledged) continue;
       early = await this.#readBack(onProgress);
@@ -352,7 +352,8 @@ export class LoadRun {
     if (log.readBack.unchecked > 0 && (isCompacted || Number.isFinite(size) || ageMs <= this.#nowUs() / 1000)) findings.lost = 0;
     const missed =
       missedCount > 0 ? [`Consumers missed ${countText(missedCount)} of their records, which the log no longer has.`] : [];
-    // Every subscription sees a fault in the log again, which would multiply it. So the log's own count is used if it has one.
+    // A record that is lost or duplicated in the log would be counted once by each subscription. So if the read-back has found
+    // any of a kind, its count replaces that of the consumers.
     for (const kind of Object.keys(findings) as (keyof Findings)[]) findings[kind] = log.findings[kind] || findings[kind];
     const readSeconds = (max(({ measured }) => measured.endUs) + max(({ measured }) => -measured.fromUs)) / 1e6;
     const { writing, catchingUp } = this.#loads;

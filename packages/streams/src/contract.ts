@@ -21,7 +21,10 @@ export interface Plan {
   readonly prepare?: Prepare | undefined;
 }
 
-/** A repartition topic whose records can reach a window or a stream-stream join, directly or through further such topics. */
+/**
+ * A repartition topic whose records can reach a window or a stream-stream join, directly or through further such topics. Those
+ * windows close only up to its watermark, a time that every task writing the topic has reached.
+ */
 export interface WatermarkedTopic {
   readonly topic: string;
   /** The id of the sub-topology that writes it. */
@@ -243,8 +246,8 @@ export interface Task {
   /** Whether `mapAsync` holds as many records as it may. The runner then processes none until a `poll` clears this. */
   readonly isFull: boolean;
   /**
-   * Whether every commit must wait for the asynchronous calls. True if state or timers can start calls, which a replay might
-   * not.
+   * Whether every commit must wait for the asynchronous calls. True if stores or timers can cause calls. After a crash, reading
+   * the input again might not repeat such a call, so its result would be lost.
    */
   readonly mustDrain: boolean;
   /** Resolves when no asynchronous call is left and all results have been forwarded. */

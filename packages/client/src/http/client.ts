@@ -98,7 +98,11 @@ export class HttpClient {
     return withRetries(retries, timeoutMs, attempt, isRetriable);
   }
 
-  /** Like `request`, for one that must not arrive late (../core/changes.ts). Another product's server gets no deadline. */
+  /**
+   * Like `request`, for a change that must not take effect late, after its caller has given up or repeated it. It reads the
+   * node's clock, and sends a deadline with the request (../core/changes.ts). A server that answers `timePath` with 404 is not
+   * Millrace, and gets no deadline.
+   */
   change<T>(method: string, path: string, json?: object, policy?: RetryPolicy): Promise<T> {
     const { timeoutMs = this.#timeoutMs, attemptTimeoutMs = defaultAttemptTimeoutMs } = policy ?? {};
     const once = (ms: number) => ({ timeoutMs: ms, attemptTimeoutMs: ms, isRetriable: () => false });

@@ -92,12 +92,18 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
   #stream: Stream | undefined;
   #expiryTimer: ReturnType<typeof setInterval> | undefined;
   #limit = Number.POSITIVE_INFINITY;
-  /** By sample id, or else by a serial number. Holds up to twice the limit, so that old records are removed in bulk. */
+  /**
+   * With `sampleMs`, the map's key stands for a record's key and interval, and otherwise it is a serial number. The map holds up
+   * to twice the limit, so that old records are removed in bulk.
+   */
   #records = new Map<string | number, ConsumerRecord<Key, Value>>();
   #serial = 0;
   /** How many records `loadOlder` adds, or 0 if the options rule it out. */
   #pageSize = 0;
-  /** What precedes the list: the position that `loadOlder` has reached, or else nothing, or records that the limit has removed. */
+  /**
+   * Where `loadOlder` continues. It is the position that its last call reached, `none` if there are no older records, or
+   * `trimmed` if the limit has since removed records from the start of the list. It is undefined until one of these happens.
+   */
   #older: HistoryPosition | 'none' | 'trimmed' | undefined;
   /** The first invalid record of each partition. Until the list is trimmed, older pages end before it. */
   readonly #firstInvalid = new Map<number, Pick<ConsumerRecord, 'partition' | 'offset'>>();
@@ -251,7 +257,8 @@ export class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>
     const entries = [...this.#records].map(([id, record]) => ({ id, record, time: record.timestamp }));
     entries.sort((a, b) => a.record.offset - b.record.offset);
     const startMs = this.#windowStartMs;
-    // This gives the order of `client.history`, in which no record counts as newer than the next one of its partition.
+    // Sort as `client.history` does: by time, but with each partition in offset order. If offsets 5 and 6 have the times 300 and
+    // 200, both count as 200.
     const nextTimes: number[] = [];
     for (const entry of this.#options.windowMs === undefined ? [...entries].reverse() : []) {
       entry.time = Math.min(entry.time, nextTimes[entry.record.partition] ?? entry.time);

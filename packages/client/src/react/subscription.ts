@@ -51,7 +51,8 @@ class Store<State extends SubscriptionState, Opened extends Source<State>> {
     if (this.#client === undefined) return () => undefined;
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isClosed = false;
-    // The SDK works through a push in many microtasks. A timer runs after all of them, so that they cause only one render.
+    // The SDK handles one message from the node in many microtasks. A timer runs after all of them, so that they cause one
+    // render.
     const source = this.#open(this.#client, () => {
       if (isClosed) return;
       timer ??= setTimeout(() => {
@@ -91,7 +92,8 @@ export function useSubscription<State extends SubscriptionState, Opened extends 
 }
 
 /**
- * Returns the first render's initial data, until the hook has loaded or `identity` changes. It would be wrong for other options.
+ * Returns the first render's initial data, until the hook has loaded or `identity` changes. That data belongs to the first
+ * render's topic and options, so it would be wrong for any others.
  */
 export function useInitialData<Data>(
   identity: readonly unknown[],

@@ -43,6 +43,7 @@ function replaceUrlPasswords(text: string, replace: (password: string) => string
 function checkPlacement(text: string, isSecret: boolean): void {
   if (!isSecret)
     throw new Error('on a secured cluster, only a secret setting such as a password can have a reference; write the value');
+  // Try two values for the references. If the URL without its path and query differs, a reference is in that part.
   const [first, second] = ['1', '2'].map((value) => {
     const url = text.replace(referencePattern, value);
     return URL.canParse(url) && /^https?:/.test(new URL(url).protocol) ? new URL('/', url).href : '';

@@ -97,6 +97,7 @@ export class OwnerPermissions {
     const { api, owner, connector } = this.#subject;
     const answers: boolean[] = [];
     try {
+      // With no questions, one request is still sent. It checks that the owner still exists.
       do {
         const part = questions.slice(answers.length, answers.length + checkedNamesMax);
         const { allowed } = await api.call<{ allowed: boolean[] }>('checks', {

@@ -25,7 +25,10 @@ export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
    * from secrets.
    */
   readonly exclusiveResource?: { readonly setting: string; readonly idHash: string } | undefined;
-  /** The transactional ids of earlier generations that are not known to be fenced. */
+  /**
+   * The transactional ids of earlier generations that are not known to be fenced. A generation is the set of tasks that run one
+   * version of the configuration.
+   */
   readonly unfencedIds: readonly string[];
 }
 

@@ -38,7 +38,8 @@ export class SinkDelivery {
     const { tracing } = worker.client;
     if (tracing === undefined || consumed.length === 0) return this.#deliver(task, batch, consumed);
     const group = sinkGroupOf(worker.group, context.name);
-    // The span of a batch only links to its records' traces, so each of those gets a span that shows the sink.
+    // The span of a batch is not part of its records' traces, and only links to them. So each record also gets a receive span,
+    // which shows in its own trace that it reached the sink.
     for (const record of consumed) tracing.receive(record, group);
     return tracing.process(consumed, group, ({ fail }) =>
       this.#deliver(task, batch, consumed).catch((error: unknown) => {

@@ -69,7 +69,8 @@ export class SinkInput {
       topics,
       from: 'beginning',
       autoCommit: false,
-      // The consumer sees only the read-ahead, which also stops during retries. `SinkWatchdog` limits the sink's calls instead.
+      // The consumer would time only the loop that fills `queue`, and that loop also waits while the sink retries a write.
+      // `SinkWatchdog` limits the sink's calls instead.
       maxPollIntervalMs: Number.POSITIVE_INFINITY,
       signal: context.signal,
       onPartitionsAssigned: (partitions) => this.#assign(partitions, hooks),
@@ -163,10 +164,12 @@ export class SinkInput {
       else this.#reportGap(topic, `${problem}, so it may not have read the deleted records before offset ${offset}`, offset);
     } else if (offset > 0)
       context.log.warn(`${topic}-${partition} starts at offset ${offset}, so the sink lacks its earlier records`);
-    // Committing the start position lets a later task notice records that were deleted before the first write.
+    // Have the start position committed. Say it is 0, and retention deletes offsets 0 to 49 before the sink has written any. A
+    // later task then notices the gap, instead of taking 50 as the beginning.
     if (!context.signal.aborted) assignment.writtenOffset = offset;
   }
 
+  /** Notes in the status topic that the partition has had an offset, so that `#startAtBeginning` can tell if it has expired. */
   #markCommitted(assignment: Assignment): void {
     const { worker, context } = this.#attempt;
     void worker.statuses.set(statusKeys.committed(context.name, partitionKey(assignment)), true);

@@ -82,8 +82,8 @@ export class SinkRunner implements TaskRunner {
   }
 
   /**
-   * Returns the matching topics that the owner may read, and restarts the task when another one appears. Subscribing with the
-   * pattern itself would match every topic that the worker may read.
+   * Returns the matching topics that the connector's owner (the principal that last saved its settings) may read, and restarts
+   * the task when another one appears. Subscribing with the pattern itself would match every topic that the worker may read.
    */
   async #followReadableTopics(regex: NamePattern): Promise<readonly (string | RegExp)[]> {
     const { worker, context, permissions, fail, restart } = this.#attempt;
@@ -133,7 +133,8 @@ export class SinkRunner implements TaskRunner {
     const { nextOffset } = batches.at(-1) as InputBatch;
     // A broad topics.regex also matches the workers' own topics.
     const isInternal = isWorkerTopic(worker.group, assignment.topic);
-    // A sink that stores offsets must also pass transaction markers. Otherwise their deletion would look like lost records.
+    // A sink with an `assign` method stores its own offsets, so it also gets batches without records, such as a transaction
+    // marker. Otherwise its offset would stay before the marker, and once retention deleted that, records would seem to be lost.
     if ((records.length > 0 || task.assign !== undefined) && !isInternal) {
       const { topic, partition } = assignment;
       await this.#delivery.deliver(task, { topic, partition, nextOffset, ...(await this.#describeTopic(assignment)) }, records);

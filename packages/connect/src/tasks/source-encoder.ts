@@ -43,7 +43,8 @@ export class SourceEncoder {
     const { tracing } = this.#attempt.worker.client;
     for (const original of records) {
       let stage: Stage = 'TRANSFORMATION';
-      // A dead letter must not bring back the fields that the transforms have masked.
+      // A dead letter is made from the transformed record if there is one, so that it does not reveal fields that the transforms
+      // have masked.
       let latest = original;
       try {
         const record = transform(original);
@@ -100,10 +101,13 @@ export class SourceEncoder {
       replicationFactor: config.source['topic.creation.default.replication.factor'],
       cleanupPolicy: config.source['topic.creation.default.cleanup.policy'],
     }).catch((error: unknown) => {
-      // The name differs from that of an existing topic only by "." and "_". That is a problem of the record.
+      // The name differs from that of an existing topic only by "." and "_". That makes it a bad record. Other errors are not the
+      // fault of the record, which `DependencyError` says.
       if (error instanceof MillraceError && error.code === 'invalid-topic') throw error;
       throw new DependencyError(`cannot create or describe the topic ${topic}: ${messageOf(error)}`);
     });
+    // The producer's batch size is fixed when the task starts. `batching` outlives this run, so the restarted task gets the new
+    // size.
     if (limits.sizeMax < batching.sizeMax) {
       batching.sizeMax = limits.sizeMax;
       throw new DependencyError(`the topic ${topic} has a low max.message.bytes; the task continues with smaller batches`);

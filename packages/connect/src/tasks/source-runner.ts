@@ -39,7 +39,11 @@ export class SourceRunner implements TaskRunner {
   #isInTransaction = false;
   #queuedBatchCount = 0;
   #committedBatchCount = 0;
-  /** How many batches must be committed before the task is RUNNING. It is infinite from `starting` until the next heartbeat. */
+  /**
+   * How many batches must be committed before the task is RUNNING. A source calls `starting` when it begins a phase such as a
+   * snapshot, which makes this infinite. Its next `heartbeat` ends the phase, and sets this to the number of batches queued so
+   * far.
+   */
   #startingBatchCount = 0;
 
   constructor(attempt: Attempt<SourceConfig>) {

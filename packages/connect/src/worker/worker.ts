@@ -84,7 +84,8 @@ export class ConnectWorker {
     let client: Client | undefined;
     let worker: ConnectWorker | undefined;
     try {
-      // Source tasks put trace headers on their records. The workers' own topics get none, and so no spans.
+      // With `existing-traces`, only records that have trace headers get spans. Source tasks put those on their records, so
+      // writes to the workers' own topics stay untraced.
       client = await connect(gateways, { ...security, clientId: `connect-${server.address}`, tracing: 'existing-traces' });
       worker = new ConnectWorker(await openContext(client, server.address, options), server, options.onFailure);
       await worker.#member.ready();
@@ -131,6 +132,7 @@ export class ConnectWorker {
 
   #publish(): void {
     this.#tasks.publishStatuses();
+    // One worker is enough to publish the connectors' summaries: the one with partition 0 of the control topic.
     if (this.#tasks.owns(0)) void this.#control.publishSummaries();
   }
 }

@@ -117,7 +117,10 @@ export class Stream<Key, Value> {
     });
   }
 
-  /** Sends each record to the first branch whose predicate holds, or else to `rest`. JavaScript puts numeric names first. */
+  /**
+   * Sends each record to the first branch whose predicate holds, or else to `rest`. The order is that of the object's keys, in
+   * which JavaScript puts names such as '1' before all others.
+   */
   branch<Name extends string>(predicates: Record<Name, Mapper<Key, Value, boolean>>): Record<Name | 'rest', Stream<Key, Value>> {
     const flow = this.#flow;
     checkSynchronous('branch', ...Object.values(predicates));

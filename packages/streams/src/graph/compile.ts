@@ -170,6 +170,7 @@ function storeSpecOf({ name, key, value, queries }: StoreDefinition, application
     changelogTopic,
     queries: queries?.(new KeyCodec(key, changelogTopic)),
     prepare: prepareItems([value], (bytes) => [bytes[8] === 0 ? null : bytes.subarray(entryHeaderSize)]),
+    // An entry is its timestamp as a float64, a byte that is 0 for a null value and 1 otherwise, and the serialized value.
     encode: (entry) => {
       const bytes = toBytes(value, entry.value, changelogTopic);
       const buffer = Buffer.allocUnsafe(entryHeaderSize + (bytes?.length ?? 0));

@@ -29,7 +29,9 @@ interface Subscription {
   readonly partition: number;
   /** A hash of the left row. Null if the row was deleted. */
   readonly hash: string | null;
+  /** False if the left row no longer refers to this foreign key, so that its subscription is deleted. */
   readonly isActive: boolean;
+  /** Whether step 2 responds at once. `if-found` does so only if the right row exists. */
   readonly respond: 'always' | 'if-found' | 'never';
 }
 
@@ -46,7 +48,8 @@ export function subscribe(join: ForeignKeyJoin): Operator {
   const rightKeys = new KeyCodec(join.right.key, join.name);
   return (context, forward) => (key, value, timestamp, old) => {
     if (value == null && old == null) return;
-    // A row whose foreign key cannot be computed has none. The policy saw the old row's error when that row was written.
+    // If the user's function throws, the row has no foreign key. Only an error for the new row is reported, because that for the
+    // old row was reported when it was written.
     const foreignKeyOf = (row: unknown, isNew: boolean) => {
       try {
         return row == null ? null : (join.foreignKeyOf(row, key) ?? null);
@@ -62,6 +65,7 @@ export function subscribe(join: ForeignKeyJoin): Operator {
       forward(foreignKey, { ...common, isActive, respond } satisfies Subscription, timestamp);
     const hasMoved = from !== null && (to === null || rightKeys.encode(from) !== rightKeys.encode(to));
     const isSent = to !== null || join.isLeftJoin;
+    // The old foreign key responds only if no new subscription is sent. That response removes the joined row.
     if (hasMoved) send(from, false, isSent ? 'never' : 'always');
     if (isSent) send(to, true, hasMoved || join.isLeftJoin ? 'always' : 'if-found');
     else if (value != null) context.host.dropped('null', join.name);

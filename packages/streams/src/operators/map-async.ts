@@ -133,7 +133,10 @@ class OrderedCalls implements AsyncCalls {
     this.#finished = [];
   }
 
-  /** Sets this operator's watermark. Windows downstream close only up to it, so a slow call's result is not dropped as late. */
+  /**
+   * Sets the lowest timestamp of the calls whose results have not been forwarded. Windows downstream close only up to it, so a
+   * slow call's result is not dropped as late.
+   */
   #setPendingTime(time: number): void {
     this.pendingTime = time;
     this.#context.setWatermark(this.name, time);
@@ -146,7 +149,7 @@ class OrderedCalls implements AsyncCalls {
       this.#runningCount++;
       this.#context.host.stuckCalls?.start(call);
       const map = () => this.#settings.mapper(call.value, call.key, this.#abort.signal);
-      // A call that has waited starts while the trace of another record is active.
+      // A call that has waited is started from another record's work, so switch to the trace of its own record.
       const { tracing } = this.#context.host;
       new Promise((resolve) => resolve(tracing === undefined ? map() : tracing.resume(call, map))).then(
         (result) => this.#finish({ call, result }),

@@ -29,7 +29,8 @@ export class Timeline {
 
   constructor(context: TaskContext, store: Store, retentionMs: number) {
     this.#store = store;
-    // The first run fixes the segment length, so that the grace period can change later.
+    // The segment length is stored at the first run. Store keys depend on it, so it must stay the same if `retentionMs` changes
+    // later, for example with a new grace period.
     const segmentMs = new Counter(context, store, 'segment');
     this.#segmentMs = segmentMs.value || segmentMs.raise(Math.max(retentionMs, 1));
     this.#latest = new Counter(context, store, 'latest');

@@ -149,7 +149,7 @@ export class ActiveTask {
     await this.#task?.drain();
     if (!this.#stopped.signal.aborted) return;
     const { maxPollIntervalMs, transactionTimeoutMs } = this.#host.context.settings;
-    // The cap keeps a suspended process from using up the limit.
+    // Count at most one transaction timeout. Otherwise a single suspension of the process could exceed `maxPollIntervalMs`.
     const waitMs = Math.min(performance.now() - startedAt, transactionTimeoutMs);
     for (const input of this.inputs) input.rolledBackWaitMs += waitMs;
     if (this.inputs.every((input) => input.rolledBackWaitMs > maxPollIntervalMs))
@@ -264,8 +264,8 @@ export class ActiveTask {
   }
 
   /**
-   * Looks up a partition's last stable offset. The high watermark in a batch also counts the unreadable records of open
-   * transactions.
+   * Sets a queue's `endOffset` to its partition's last stable offset. The high watermark that comes with a batch also counts the
+   * records of open transactions, which cannot be read yet, so the task would wait for them in vain.
    */
   #lookUpEnd(queue: InputQueue): void {
     if (this.#lookups.has(queue)) return;

@@ -45,7 +45,8 @@ export async function start(topology: Topology, options: ApplicationOptions): Pr
     directory = await StateDirectory.open(join(settings.stateDirectory, applicationId));
     if (directory.wasDiscarded) warn({ settings }, 'rebuilding the local state, because the machine stopped while it was in use');
     const clientId = `${instanceNameOf(applicationId, directory.instanceId)}@${server.address}`;
-    // Tasks put trace headers on their output. Changelogs and progress reports get none, and so no spans.
+    // With `existing-traces`, the producer creates spans only for records that have trace headers. Tasks put those on their
+    // output, but not on changelog records and progress reports, which should have no spans.
     const tracing = settings.client.tracing !== false && 'existing-traces';
     client = await connect(settings.bootstrap, { ...settings.client, clientId, tracing });
     const topics = new Topics(client, plan, settings);

@@ -33,7 +33,10 @@ export class Housekeeping {
     for (const timer of this.#timers) clearInterval(timer);
   }
 
-  /** Deletes unused state, chooses the standby tasks, and aborts the transactions of instances that have left the group. */
+  /**
+   * Deletes unused state, aborts the transactions of instances that have left the group, and chooses this instance's standby
+   * tasks, which keep copies of the state of tasks that run elsewhere.
+   */
   async review(): Promise<void> {
     this.#isReviewDue = true;
     if (this.#isReviewing) return;

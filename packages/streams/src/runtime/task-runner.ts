@@ -165,7 +165,7 @@ export class TaskRunner {
 
   async #prepare(isAfterFailure: boolean): Promise<Guarantee> {
     const onDelivery = ({ topic, partition, baseOffset, count }: BatchMetadata) => {
-      // Without the offset, the checkpoint stays lower, and the next restore reads these records again.
+      // If the acknowledgement has no offset, the store's checkpoint stays lower, and the next restore reads these records again.
       if (baseOffset !== undefined && this.#guarantee === guarantee)
         this.#writtenEnds.set(`${topic}-${partition}`, baseOffset + count);
     };
@@ -197,7 +197,7 @@ export class TaskRunner {
         tasks.startRestored();
         for (const task of tasks.active.values()) hasMore = task.process(sliceMs) || hasMore;
       }
-      // Only the queues of blocked tasks grow, because no batch is taken while a task can continue.
+      // Read more input only when no task can continue with what it has. So a queue grows only while its own task is blocked.
       if (!hasMore) assignment.pull();
       if (performance.now() - this.#yieldedAt >= sliceMs) {
         await yieldToIo();

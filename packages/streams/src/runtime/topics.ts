@@ -64,7 +64,9 @@ export function partitionCounts(plan: Plan, existing: Counts): Counts {
       `joined topics must have the same number of partitions, but ${list}; call repartition() on one side of the join`,
     );
   }
-  // Writers come before readers, except in the cycle of a foreign-key join, where a co-partition group decides the count.
+  // A new repartition topic gets as many partitions as its writers have tasks. The sub-topologies that write it come earlier in
+  // this loop, so their counts are known. The exception is the cycle of a foreign-key join, where the topic takes the count of
+  // the topics that it is co-partitioned with.
   for (const subtopology of plan.subtopologies) {
     for (const topic of subtopology.sourceTopics) {
       const group = groupOf(topic);
@@ -109,8 +111,8 @@ export class Topics {
   }
 
   /**
-   * A fingerprint of the watermarked topics' ids. Progress reports carry it, so those from before a topic was recreated are
-   * ignored.
+   * A fingerprint of the ids of the watermarked topics, which are the repartition topics that feed windows. The tasks' progress
+   * reports carry it, so those from before a topic was recreated are ignored.
    */
   get generation(): string {
     return this.#plan.watermarkedTopics

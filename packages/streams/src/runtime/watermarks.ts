@@ -20,14 +20,20 @@ type ByTopic = Readonly<Record<string, number>>;
 export interface Progress {
   /** The next offset to process in each source topic. */
   readonly offsets: ByTopic;
-  /** The highest timestamp that it has written to each watermarked topic since it started, but at most its `pendingTime`. */
+  /**
+   * The highest timestamp that it has written to each watermarked topic since it started, but at most the lowest timestamp of its
+   * unfinished `mapAsync` calls.
+   */
   readonly written: ByTopic;
-  /** For each watermarked topic that it reads: the watermark that it has applied, and its `awaitedTime`. */
+  /** For each watermarked topic that it reads: the watermark that it has applied. */
   readonly watermarks: ByTopic;
+  /**
+   * For the same topics, the highest timestamp that its windows have seen. A watermark beyond that would close no more of them.
+   */
   readonly awaited: ByTopic;
 }
 
-/** High watermarks of the log, by topic and partition. */
+/** End offsets (Kafka's high watermarks, not this file's watermarks), by topic and partition. */
 export type EndOffsets = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
 /**
@@ -91,7 +97,8 @@ export class WatermarkTracker {
     const applied = (source: string) => report.watermarks[source] ?? -1;
     const hasReached = ({ ends, watermarks }: Target) =>
       sources.filter(read).every((source) => (report.offsets[source] ?? -1) >= (ends.get(source)?.get(partition) ?? 0)) &&
-      // Watermarks start again with their tasks, so one from before a restart may never be reached.
+      // A restarted task begins again with no watermark, so the target's watermarks from before a restart may never be reached.
+      // The current ones count if they are lower.
       watermarked.every((source) => applied(source) >= Math.min(watermarks[source] ?? -1, current.watermarks[source] ?? -1));
     const writer = this.#writers.getOrInsertComputed(partition, () => ({ target: current, reachedTime: -1 }));
     for (const target of [writer.target, current].filter(hasReached)) {
@@ -111,7 +118,7 @@ export class PartitionWatermark {
 
   add(offset: number, time: number): void {
     if (time <= (this.#pending.at(-1) ?? this).time) return;
-    // Leaving a watermark out only closes its windows later.
+    // To bound memory, drop every second waiting watermark. That only closes their windows later.
     if (this.#pending.length === pendingMax) this.#pending = this.#pending.filter((_, index) => index % 2 === 0);
     this.#pending.push({ offset, time });
   }

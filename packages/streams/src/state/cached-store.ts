@@ -40,7 +40,7 @@ export class CachedStore implements Store {
   readonly #table: Table;
   /** The cached entries, in the order of insertion, which is also the order of eviction. */
   readonly #cache = new Map<StoreKey, Cached>();
-  /** The same keys in order. It is built for the first range of a complete cache, because most stores have none. */
+  /** The same keys in order. It is built at the first `range` call on a complete cache, because most stores never get one. */
   #sorted: SortedMap<Cached> | undefined;
   #isComplete = false;
   /** The entries that the changelog lacks. A key that was deleted and put again appears twice, and the later entry wins. */

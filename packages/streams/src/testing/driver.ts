@@ -216,8 +216,9 @@ export class TestDriver {
   }
 
   /**
-   * Processes the queue, and then moves the watermarks. The queue keeps records in order through repartition topics, so a
-   * watermark is held back only by unfinished calls, and by records that wait in the queue for such a call.
+   * Processes the queue, and then moves the watermarks: the times up to which windows after a repartition topic may close. The
+   * queue keeps records in order through those topics, so a watermark is held back only by unfinished `mapAsync` calls, and by
+   * records that wait in the queue for such a call.
    */
   #run(): void {
     this.#processQueue();

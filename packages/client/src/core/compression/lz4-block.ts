@@ -17,6 +17,7 @@ export function compressBlock(source: Uint8Array, target: Uint8Array): number {
   const view = new DataView(source.buffer, source.byteOffset, source.byteLength);
   const hashTable = new Int32Array(1 << hashBits).fill(-distanceMax - 1);
   let written = 0;
+  // The start of the literals (bytes that are copied unchanged) that have not been written yet.
   let anchor = 0;
   let at = 0;
   for (const searchEnd = source.length - matchStartMargin; at < searchEnd;) {
@@ -25,6 +26,7 @@ export function compressBlock(source: Uint8Array, target: Uint8Array): number {
     const candidate = hashTable[hash] as number;
     hashTable[hash] = at;
     if (at - candidate > distanceMax || candidate < 0 || view.getInt32(candidate, true) !== prefix) {
+      // The step grows by one for every 64 bytes without a match, so data that does not compress is passed over quickly.
       at += 1 + ((at - anchor) >> 6);
       continue;
     }

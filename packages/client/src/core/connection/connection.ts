@@ -61,7 +61,10 @@ export type Reply<Name extends Body> =
     : never;
 
 const waitersMax = 10_000;
-/** After a goodbye, requests in flight delay the search for another node by at most `searchMs`. The rest may take `closeMs`. */
+/**
+ * After a goodbye, the search for another node starts once no request is in flight, or after `searchMs` at the latest. The old
+ * link is dropped after `closeMs`, even if no other node has been found.
+ */
 const goodbyeTimes = { searchMs: 3_000, closeMs: 10_000 };
 /** How long a silent node has to answer a check, and for how long a connection counts as new. See node-watch.ts. */
 const silence = { graceMs: 1_000, newConnectionMs: 30_000 };
@@ -103,6 +106,7 @@ export class Connection {
   #lastMessageMs = 0;
   #nodeClock = new NodeClock();
   #closeError: Error | undefined;
+  /** How long a silent node has to answer. It doubles each time the client leaves a new connection because of silence. */
   #graceMs = silence.graceMs;
   /** Set while there is a link, if its token can be replaced. */
   #tokenRefresh: TokenRefresh | undefined;
@@ -372,7 +376,8 @@ export class Connection {
       onMessage: (bytes) => this.#link === link && this.#handleMessage(link, bytes),
       onClose: (closed) => this.#link === link && this.#reconnect(closed),
     });
-    // The callers of failed requests must learn of the loss before the next session starts.
+    // `#drop` has rejected the requests in flight. Opening in a later task lets their callers handle that before the next session
+    // starts.
     if (isAbrupt) this.#runtime.clock.after(0, () => this.#link === link && this.#goodbye === undefined && this.#open(link));
     else this.#open(link);
   }

@@ -144,7 +144,11 @@ export class BatchSource {
 
   readonly #prepare = (records: StoredRecords) => prepareFor(records.raw(), this.#settings, this.#closing.signal);
 
-  /** The push reader keeps a batch that could not be prepared. A group member tries it again by itself. */
+  /**
+   * Handles a batch that could not be read, for example because its schema could not be fetched. Unless the batch is corrupt, the
+   * `PushReader` keeps it for the next call. A group member reports a retriable error and tries again after a pause. Any other
+   * error is thrown to the application.
+   */
   readonly #handleReadError = async (error: MillraceError): Promise<undefined> => {
     const { group } = this.#hooks;
     if (this.#isClosed) return;
@@ -166,6 +170,7 @@ export class BatchSource {
     } else if (item.kind === 'push') {
       this.#pushReader = new PushReader(item, this.#context);
     } else if (item.kind === 'skip') {
+      // The offsets up to `end` hold no records for this consumer, so only its position moves.
       const { partition: reader, generation, end } = item;
       if (reader.generation !== generation) return true;
       reader.delivered = end;

@@ -21,7 +21,10 @@ export function isLast(from: unknown): from is { readonly last: number } {
   return isPlainObject(from) && Object.keys(from as object).join() === 'last';
 }
 
-/** Throws unless `from` is valid. Returns a copy, so that `TopicReader` can tell by identity which partitions share a count. */
+/**
+ * Throws unless `from` is valid. A `{ last: N }` is copied, because `TopicReader` reads N records in total from all partitions
+ * whose start is the same object. The copy keeps two calls apart even if the application passes one object to both.
+ */
 export function checkedStart(from: ConsumerStart): ConsumerStart {
   if (isLast(from)) checkArgument('invalid start position', 'last', from.last, aCount);
   else startAt(from);

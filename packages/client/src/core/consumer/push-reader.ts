@@ -66,6 +66,7 @@ export class PushReader {
     const topicId = topicIdOf(push.topicId);
     const { delivered } = partition;
     const from = delivered !== undefined && delivered.topicId === topicId ? delivered.offset : 0;
+    // `limit` is the first offset of this push that must not be delivered, for example because the log was truncated there.
     if (topicId === undefined || header.lastOffset < from || header.baseOffset >= limit) return undefined;
     checkCrc(bytes, header, partition, this.#context);
     const end: Position = { topicId, offset: Math.min(header.lastOffset + 1, limit), leaderEpoch: header.leaderEpoch };

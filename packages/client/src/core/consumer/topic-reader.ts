@@ -70,7 +70,10 @@ export class TopicReader {
   #subscriptionId: number | undefined;
   #filter: EncodedFilter | undefined;
   #state: 'new' | 'idle' | 'syncing' | 'closed' = 'new';
-  /** `cut` still accepts pushes, but has discarded records. A new subscription reads them again once the history is complete. */
+  /**
+   * `cut` means that a push went past its sampler's `pushLimit`, and the records from that offset on were discarded. Pushes are
+   * still accepted. Once every partition has its history, a new subscription reads the discarded records again.
+   */
   #pushes: 'ignored' | 'accepted' | 'cut' = 'ignored';
   /** A partition has failed. The next subscription is not sampled, because the others would wait for that partition's history. */
   #skipsSampling = false;
@@ -341,6 +344,7 @@ export class TopicReader {
     const filter = this.#filter;
     const starts = new Map<number, number>();
     const batches: HistoryBatch[] = [];
+    // Negative if the batches will not be queued. The backward read then only finds the offsets at which to subscribe.
     let freeSize = isolation === 'read_uncommitted' || sampleMs !== undefined ? -1 : this.window - this.#bufferedSize;
     const send = (history: Draft<HistoryRequest>) =>
       this.#isClosed ? Promise.reject(closedError('the consumer')) : this.#context.connection.request({ history }, 'history');
@@ -549,7 +553,7 @@ export class TopicReader {
     this.#addTopicId(topicId);
     const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
     this.partitions.set(number, partition);
-    // All records of a new partition are live.
+    // A new partition has no history, so none of its records are thinned out.
     partition.sampler = this.selection.createSampler?.(0);
     this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset });
   }
@@ -564,7 +568,8 @@ export class TopicReader {
       this.#resumeAt(reader, topicId, { type: 'offset-out-of-range', topic, partition, requestedOffset, offset });
     } else if (event.what === 'truncated') {
       const { requestedOffset, offset } = event.truncated;
-      // If the truncated pushes were all discarded, the next subscription starts before them.
+      // The log was truncated beyond `received`, so only records that were discarded for the sampler are gone. The next
+      // subscription starts at `received` anyway.
       if (reader.sampler && offset > (reader.received?.offset ?? offset)) return;
       this.#truncateBuffered(reader, offset);
       this.#resumeAt(reader, topicId, { type: 'truncated', topic, partition, requestedOffset, offset });

@@ -59,6 +59,7 @@ export function splitRequest(
 export class SplitSubscription {
   readonly id: number;
   readonly topic: string;
+  /** Whether its pushes carry the subscription's id. The router finds the subscription of an untagged push by its topic id. */
   readonly isTagged: boolean;
   /** The connection on which each partition is read. Complete once the subscription has started. */
   readonly partitions = new Map<number, Channel>();

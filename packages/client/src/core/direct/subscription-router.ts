@@ -53,7 +53,7 @@ export class SubscriptionRouter {
   ): Promise<SubscribeResponse> {
     const { own, clock, channelFor } = this.#ports;
     const { topic = '' } = request;
-    // A connection can have only one untagged subscription to a partition.
+    // A connection can have only one untagged subscription to a partition, so wait for those to this topic that are still ending.
     for (const earlier of request.tagPushes ? [] : [...this.#subscriptions.keys()])
       if (earlier.topic === topic && earlier.isEnding) await earlier.end();
     const start = async (parts: ReadonlyMap<Channel, Subscribe>, keepMs: number) => {
@@ -65,7 +65,8 @@ export class SubscriptionRouter {
         this.#check(subscription);
         return response;
       } catch (error) {
-        // On its own connection, the consumer unsubscribes by itself if the request may have taken effect.
+        // A request that was not split went only to the client's own connection. If it may have taken effect there, the consumer
+        // unsubscribes by itself. The consumer does not know about other connections, so parts on those are ended here.
         if (isWhole(parts)) this.#remove(subscription);
         else await subscription.abort();
         throw error;
@@ -82,7 +83,7 @@ export class SubscriptionRouter {
     return this.#byId.get(id)?.end();
   }
 
-  /** Returns false if the subscription is unknown, as a table's is. */
+  /** Returns false if the subscription was not made through this router. The caller then sends the credit unchanged. */
   addCredit({ subscriptionId, size = 0, flush }: Draft<Credit>): boolean {
     const subscription = this.#byId.get(subscriptionId);
     subscription?.addCredit(size);
@@ -133,7 +134,7 @@ export class SubscriptionRouter {
     // Look up all partitions, because that also starts the connections to their leaders.
     for (const partition of partitions)
       if (channelFor(subscription.topic, partition) !== subscription.partitions.get(partition)) isMisplaced = true;
-    // Waiting for the connections that are being opened saves a replacement for each of them.
+    // Wait until no connection is being opened. If three open one after another, the subscription is then replaced only once.
     if (isMisplaced && !isConnecting() && clock.monotonicMs() >= keepUntilMs) onReroute(subscription.id);
   }
 }

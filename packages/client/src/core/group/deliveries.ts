@@ -58,8 +58,9 @@ export class Deliveries {
   }
 
   /**
-   * The loop has ended, and may have thrown. A handover does not wait for its last item, and does not commit it. The item still
-   * counts towards `maxPollIntervalMs` until another loop starts, because nothing reads the partitions meanwhile.
+   * Called when the application's loop has ended, perhaps by throwing, so its last item may be unfinished. A handover neither
+   * waits for that item nor commits it. The item still counts towards `maxPollIntervalMs` until another loop starts, because
+   * nothing reads the partitions meanwhile.
    */
   interrupt(): void {
     this.current?.partition.settle(this.current, false);
@@ -86,7 +87,8 @@ export class Deliveries {
       if (done) return;
       const work = this.current as unknown as Work;
       const { key, value: bytes } = work.content as BatchRecord;
-      // Keys whose hashes collide merely share a lane.
+      // Records in one lane run in order, and each key of a partition has a lane. A record without a key gets its own. Keys whose
+      // hashes collide merely share a lane.
       await lanes.add(key === null ? work : `${partitionKey(work.partition)} ${murmur2(key)}`, {
         size: (key?.length ?? 0) + (bytes?.length ?? 0),
         run: () => this.#process(work, (signal) => handle(value, { signal })),
@@ -106,7 +108,8 @@ export class Deliveries {
       partition.settle(work, true);
       return true;
     } catch (error) {
-      // A handler may well fail because of its signal. The next owner processes the record.
+      // The signal aborts when the partition is taken away, and a handler may throw because of that. This is not reported as a
+      // failure: the partition's next owner processes the record.
       const isExpected = partition.signal.aborted;
       if (!isExpected) this.#host.onFailed(handlerFailed(rawRecord(work.content as BatchRecord, partition), error));
       partition.settle(work, false);

@@ -166,7 +166,10 @@ export class Member {
     return this.#confirming;
   }
 
-  /** Call this before sending another request that counts as a heartbeat, and call the result if that renews the lease. */
+  /**
+   * For requests that the coordinator also counts as heartbeats. Call this just before sending one. If the response confirms the
+   * membership, call the returned function, which renews the lease from the time of sending.
+   */
   prepareRenewal(): () => void {
     const sentAt = this.#now();
     return () => this.#renew(sentAt, this.#leaseMs);
@@ -288,7 +291,10 @@ export class Member {
     }
   }
 
-  /** The member's age by the clock that has advanced more. The monotonic one can stop while the machine sleeps. */
+  /**
+   * Milliseconds since this member was created, by the monotonic clock or the wall clock, whichever has advanced more. The
+   * monotonic clock can stop while the machine sleeps, but the coordinator's session timer keeps running.
+   */
   #now(): number {
     const { clock } = this.#context;
     return Math.max(clock.monotonicMs() - this.#createdAt.monotonicMs, clock.wallMs() - this.#createdAt.wallMs);

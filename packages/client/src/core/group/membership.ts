@@ -65,7 +65,10 @@ export class Membership {
     await this.current?.member.leave();
   }
 
-  /** If an error has cut `close` short, the group has not been told yet. This ends when the client closes. */
+  /**
+   * Runs after `close`. If the last membership ended with an error, such as a lost connection, the group may not know that the
+   * member is gone. This retries the leave request until it succeeds, the client closes or `sessionWaitMsMax` has passed.
+   */
   async #leaveLate(): Promise<void> {
     const { context } = this.#host;
     const member = this.current?.member;
@@ -104,7 +107,8 @@ export class Membership {
 }
 
 /**
- * A member ends with `closed` when it leaves because its node shuts down or a handler is stuck. If the client is closed, the next
- * attempt fails.
+ * Whether joining again cannot help. The code `closed` is not final, because a member also ends with it when it leaves on
+ * purpose: its node shuts down, or a handler is stuck. If the whole client was closed, `#run` ends anyway, at its next wait for
+ * the connection.
  */
 const isFinal = ({ retriable, code }: MillraceError) => !retriable && code !== 'unknown-member-id' && code !== 'closed';

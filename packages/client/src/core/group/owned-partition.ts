@@ -173,8 +173,8 @@ export class OwnedPartition {
   }
 
   /**
-   * Delivers nothing more. Queued records are dropped, except those before a record that has started: they must still be
-   * processed for the commit to pass that record.
+   * Delivers nothing more. Queued records are dropped, except those before a record that has started. Say 10 and 12 are queued
+   * and 11 is running. 12 is dropped, but 10 must still run, or the commit could not pass 11 and the next owner would repeat it.
    */
   stop(): void {
     if (this.phase === 'stopping' || this.phase === 'released') return;
@@ -183,6 +183,7 @@ export class OwnedPartition {
     this.reader = undefined;
     const unstarted = [...this.#unfinished].filter(({ sequence }) => sequence > this.#lastStartedSequence);
     this.at = unstarted[0]?.start ?? this.at;
+    // The position has moved back before these records, so marking them as finished does not commit them.
     for (const work of unstarted) this.settle(work, true);
   }
 

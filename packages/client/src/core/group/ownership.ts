@@ -61,7 +61,8 @@ export class Ownership {
     this.#host = host;
     this.member = new Member(context, settings, {
       onAssignment: (assignment) => void this.#enqueue(() => this.#apply(assignment)),
-      // A request server's handlers outlive its membership, so it loses nothing by leaving.
+      // Only a request server sets `outlivesLease`. Its handlers run on after its membership ends, so it leaves instead of
+      // moving.
       onGoodbye: () => (settings.outlivesLease || this.#isLeaving ? this.leave(goodbyeTimeoutMs) : this.#move()),
       onEnd: (reason) => this.#handleEnd(reason),
     });
@@ -197,7 +198,8 @@ export class Ownership {
     const { context, settings } = this.#host;
     for (let attempt = 0; added.some(isLoading); attempt++) {
       const failure = await this.#locate(added.filter(isLoading)).catch(toMillraceError);
-      // Without this commit, the next owner would look up the end again, and skip the records in between.
+      // Commit the start position of partitions that have no committed offset. Say `from` is 'end', which is offset 100 now. If
+      // this member crashed before its first commit, the next owner might find the end at 150, and skip 50 records.
       if (settings.autoCommit && settings.from !== 'beginning')
         await this.#autoCommit(added.filter((owned) => isLoading(owned) && owned.hasProgress));
       await this.#announceStart(added.filter((owned) => isLoading(owned) && owned.checkpoint !== undefined));

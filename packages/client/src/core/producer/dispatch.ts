@@ -173,6 +173,7 @@ export class ProduceDispatcher {
       if (sender.notBefore > now) notBefore = Math.min(notBefore, sender.notBefore);
       const next = sender.next(now)?.bytes;
       if (next === undefined) continue;
+      // A UTF-16 code unit of the topic name takes at most 3 bytes in UTF-8.
       const added = next.length + entryOverhead + queue.topic.length * 3;
       if (size + added > (sent.length > 0 ? maxRequestSize : maxSingleBatchSize)) break;
       const entry = sender.take(now);
@@ -284,7 +285,8 @@ export class ProduceDispatcher {
       observe('producer.retry', { topic: queue.topic, partition: queue.partition, reason: outcome.error.code });
       if (outcome.error instanceof UnknownTopicError) this.#onUnknownTopic(queue.topic);
     }
-    // A transaction cannot continue under another producer id, so a sequence error that a retry cannot fix is final.
+    // After a sequence error that a retry cannot fix, the sender asks for a new identity. A transaction cannot continue under
+    // another one, so its remaining batches fail instead.
     const settled = queue.sender.handleResponse(entry, outcome, retryAt);
     const isStuck = this.#transaction !== undefined && queue.sender.needsIdentity;
     const failed = isStuck ? queue.sender.failAll(errorForName('out-of-order-sequence', 'an earlier batch failed')) : [];
@@ -313,8 +315,9 @@ export class ProduceDispatcher {
   }
 
   /**
-   * Returns a producer id for a partition. Partitions share one id because sequences are per partition. A partition that
-   * lost its id gets a new one on its own connection, because an id can be tied to that connection's token.
+   * Returns an identity for a partition. At first all partitions share one, because sequences are per partition. A partition
+   * whose sender has given that up after a sequence error gets a new one. It is requested on the connection that the partition
+   * writes to, because a node can tie a producer id to the login token of the connection that requested it.
    */
   #identityFor(queue: PartitionQueue): Promise<ProducerIdentity> {
     if (queue.hasHadIdentity) return this.#allocate(this.#active.get(queue));

@@ -8,7 +8,9 @@ import type { DeliveryObserver, RecordMetadata } from '../record.js';
 import type { SerializedRecord } from '../serde.js';
 import type { SentBatch } from './partition-sender.js';
 
-/** A pending `send` promise, or a span, for one record of a batch. */
+/**
+ * Waits for the outcome of one record of a batch. It is the promise that `send` returned, or an observer, such as a tracing span.
+ */
 interface Waiter extends DeliveryObserver {
   readonly index: number;
   readonly timestamp: number;
@@ -56,7 +58,10 @@ export class OpenBatch implements SentBatch {
     return new Promise((resolve, reject) => this.#waiters.push({ index: this.count - 1, timestamp, resolve, reject }));
   }
 
-  /** Reports the outcome of the most recently appended record. Unlike a promise, an observer does not handle a failure. */
+  /**
+   * Reports the outcome of the most recently appended record to `observer`. The application does not learn of a failure that way,
+   * so the record still counts for `hasUnawaitedRecords`.
+   */
   observeDelivery(timestamp: number, observer: DeliveryObserver): void {
     this.#waiters.push({ index: this.count - 1, timestamp, ...observer, isObserver: true });
   }

@@ -262,6 +262,7 @@ export class PartitionSender<Batch extends SentBatch> {
         if (outcome.isMaybeStored && !this.#settings.canRetry) return this.#reject(entry, true, outcome.error);
         entry.isMaybeStored ||= outcome.isMaybeStored;
         this.#lastFailure = outcome.error;
+        // The leader may be changing (rule 5).
         if (outcome.error instanceof UnavailableError) this.#isKnownToLog = false;
         return this.#wouldReorder(entry) ? this.#failOvertaken(entry) : [];
       case 'rejected':
@@ -270,7 +271,8 @@ export class PartitionSender<Batch extends SentBatch> {
         if (this.#wouldReorder(entry)) return this.#failOvertaken(entry);
         // An earlier batch failed. Retry that one first, then this one.
         if (index > 0 || entry.followsRejected) return [];
-        // A deposed leader that has not noticed yet lacks the batches that its successor has stored.
+        // The error comes from a former leader that does not know yet that it was replaced. It reports a gap only because it
+        // lacks the batches that the new leader has stored, so retry.
         if (outcome.leaderEpoch !== undefined && outcome.leaderEpoch < this.#storedLeaderEpoch) return [];
         return this.#handleLostProducerState(entry, outcome.error);
       case 'unknown-producer':

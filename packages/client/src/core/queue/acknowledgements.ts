@@ -36,7 +36,10 @@ interface Range {
   settle(error?: unknown): void;
 }
 
-/** A range counts as three elements, and `quota.request.element.rate` throttles requests with more than 1,000. */
+/**
+ * The node's quota `quota.request.element.rate` throttles requests with more than 1,000 elements, and counts a range as three.
+ * 300 ranges stay below that.
+ */
 const rangesPerRequestMax = 300;
 const retryDelayMsMax = 500;
 const detailNames = ['delayMs', 'error', 'isUnprocessed', 'deliveryCount'] as const;

@@ -76,7 +76,10 @@ export class HeldRecords {
     if (this.#context.clock.monotonicMs() - this.#beatAt >= this.#intervalMs) this.#beat();
   }
 
-  /** Whether the record may already be with another member. A worker that was frozen finds such records in its socket. */
+  /**
+   * Whether the record may already be with another member. Say this process was frozen for longer than the session timeout. The
+   * node has then freed its locks, but a response with records that it requested earlier may still be waiting in the socket.
+   */
   mayBeLost(held: Held): boolean {
     const { lock, lockedUntil } = held;
     this.beatIfDue();
@@ -102,7 +105,8 @@ export class HeldRecords {
     this.#cancelTimer = clock.after(this.#intervalMs, this.#beat);
     if (now - this.#beatAt > 0.9 * this.#sessionTimeoutMs) this.#resumedAt = now;
     this.#beatAt = now;
-    // If only the node is stalled, the locks survive, so this waits for longer than the cluster does.
+    // The cluster frees the locks after one session timeout without a heartbeat. But missing responses may only mean that the
+    // node is stalled, and the locks survive that. So the worker gives them up only after two session timeouts.
     const isCutOff =
       Math.min(this.#unansweredCount++ * this.#intervalMs, now - connection.lastMessageMs) > 2 * this.#sessionTimeoutMs;
     const byPartition = new Map<string, Held[]>();
@@ -123,6 +127,7 @@ export class HeldRecords {
     const sessionTimeoutMs = this.#sessionTimeoutMs;
     const queueHeartbeat = { groupId: this.#groupId, memberId: this.#memberId(), partitions, sessionTimeoutMs };
     const onConfirmed = ({ error, ranges }: Confirmed, index: number) => {
+      // The response lists the offsets that are still locked for this worker. After an error nothing is known, so all are kept.
       for (const held of error ? [] : (lists[index] ?? [])) {
         const range = ranges[firstIndex(ranges, ({ last }) => last >= held.offset)];
         if (range === undefined || range.first > held.offset) this.lose(held, expired());

@@ -4,7 +4,7 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { type Context, retryDelayMs } from '../context.js';
 import { closedError, toMillraceError } from '../errors.js';
 
-/** Short enough for proxies that close silent connections. */
+/** How long the node may wait for records before it responds. It is short enough for proxies that close silent connections. */
 const waitMs = 10_000;
 
 /** A queue's membership in its share group. It joins again, under a new id, when it loses its connection or is removed. */
@@ -66,7 +66,8 @@ export class QueueMembership {
     if (this.#memberId !== undefined && this.#session === connection.session && connection.welcome !== undefined)
       return this.#memberId;
     await connection.opened(waitMs);
-    // If the former node has crashed, the member's partitions would otherwise wait for its session timeout.
+    // Remove the previous member id from the group first. If the node that it joined through has crashed, nothing else reports it
+    // as gone, and its partitions would wait for its session timeout. `true` keeps the locks of the jobs that are still running.
     await this.#leave(true);
     if (this.#isClosed) throw closedError('the queue');
     const memberId = [0, 1, 2].map(() => random().toString(36).slice(2, 10)).join('');

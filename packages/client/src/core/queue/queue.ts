@@ -114,7 +114,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#stuckHandlers = this.#watchForStuckHandlers();
     this.#onClosed = onClosed;
     const close = () => void this.close();
-    // The node would take the closed connection for a crash, and give the running jobs to other members.
+    // The client is about to drop its connection on purpose. The node would take that for a crash, and give the running jobs to
+    // other members. So leave the group first, and keep the records' locks.
     const onReset = () => void this.#membership.suspend(true);
     const stopListening = context.connection.listen({ onReset, onLost });
     this.#topicCheck = expectTopics(context, topics, this.#fail);
@@ -182,7 +183,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     const renew = async () => {
       source.onAging = undefined;
       const error = await job.renew().catch(toMillraceError);
-      // After a lasting failure, the handler has until the lock expires.
+      // Renew again when the lock next ages. After an error that a retry cannot fix, the handler has until the lock expires.
       if (!error || (error.retriable && error.code !== 'max-poll-interval-exceeded')) source.onAging = renew;
     };
     source.onAging = renew;
@@ -327,6 +328,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     try {
       if (error !== null) throw fromWireError(error, `${topic}-${partition}`);
       const { records, gaps } = await readAcquired(acquired, this.#context, (stored) => this.#prepare(stored));
+      // A gap is a range of acquired offsets whose records compaction has removed.
       for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
       this.#held.all.delete(unread);
       for (const { record, deliveryCount } of records) {

@@ -27,7 +27,10 @@ export class RunningRequest {
   /** Set once the request is left to another server. */
   abandonedFor: MillraceError | undefined;
   onAbandoned: ((reason: MillraceError) => void) | undefined;
-  /** Reports that the group's offset moves past this request while its handler still runs. Undefined before the deadline. */
+  /**
+   * Set once the request's deadline has passed. It reports that the server has stopped waiting for the handler, so that the
+   * group's offset moves past this request although the handler still runs.
+   */
   onGivenUp: (() => void) | undefined;
 
   constructor(offset: number) {

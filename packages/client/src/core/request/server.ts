@@ -145,7 +145,8 @@ export class RequestServer {
   async #run(topic: Topic, settings: DispatcherSettings): Promise<void> {
     const { signal } = this.#closing;
     const onError = (error: unknown) => void (signal.aborted || this.#report(error));
-    // This creates the topics if the node allows it. A caller with a limited token cannot.
+    // `partitionCount` creates a missing topic, if the node allows that. The server does so because a caller may lack the
+    // permission.
     const creations = [...this.#replyTopics.values()].map((each) => this.#producer.partitionCount(each).catch(onError));
     try {
       await unlessAborted(this.#producer.partitionCount(topic), signal);
@@ -191,7 +192,7 @@ export class RequestServer {
     } catch (cause) {
       if (running.abandonedFor) return void (connection.isClosed || this.#report(leftToAnother(request, running.abandonedFor)));
       this.#report(isHandled ? replyFailed(request, cause) : handlingFailed(request, cause));
-      // After the deadline, an error reply could arrive just before the caller's own timeout.
+      // The caller is about to time out. An error reply could arrive just before that, and it would get that error instead.
       if (isPastDeadline) return;
       await this.#reply(request, address, null, errorHeaders(cause, isHandled), isWanted).catch((failure: unknown) => {
         if (!isHandled && !running.abandonedFor) this.#report(replyFailed(request, failure));

@@ -49,13 +49,20 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
       error: new Set(),
     };
   readonly #entries = new Entries<Key, Value>();
+  /** Set with the option `last`, with which the table shows only its newest rows. */
   readonly #recent: RecentRows<Key, Value> | undefined;
   readonly #closing = new AbortController();
   readonly #running: Promise<void>;
   readonly #liveness: Liveness;
   #filter: EncodedFilter | undefined;
-  /** Whether a token has allowed the whole filter. A later one may allow less, and the table then loses those rows. */
+  /**
+   * Whether the node has accepted the present filter once. The client's login token limits which keys it may read. If a later
+   * token allows fewer, the table loses those rows instead of failing.
+   */
   #isFilterAllowed = false;
+  /**
+   * The node's opaque description of what the table holds. The next subscription sends it back, to get only the changes since.
+   */
   #checkpoint: Uint8Array | undefined;
   /** Whether the staged changes replace all rows. */
   #hasReset = false;

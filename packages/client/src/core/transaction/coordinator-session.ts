@@ -109,8 +109,9 @@ export class CoordinatorSession implements TransactionScope {
       const error = toMillraceError(thrown);
       this.#unconfirmed = 'commit';
       if (!isGone(error)) throw outcomeUnknown(error);
-      // While the producer still holds the id, the coordinator accepts a repeated commit. So if it can recover, it did not
-      // commit.
+      // The coordinator refused this attempt, but an earlier one whose response was lost may have committed. Initializing again
+      // tells the cases apart. If it succeeds, this producer still holds the transactional id. The coordinator would then have
+      // accepted the repeat of a successful commit, so the transaction was aborted.
       await this.#init(this.#settings.deliveryTimeoutMs).catch((failure: unknown) => {
         // An earlier attempt may have committed before another producer took over.
         if (attemptsCount > 1) throw outcomeUnknown(toMillraceError(failure));
@@ -138,7 +139,8 @@ export class CoordinatorSession implements TransactionScope {
       current: this.#identity,
     };
     try {
-      // Without an identity, a late copy of this request would fence the producer itself.
+      // Without an identity, a delayed copy of this request would start a new epoch, and so fence this producer. `sendChange`
+      // gives the request a deadline, after which the node refuses it.
       const response =
         this.#identity === undefined
           ? sendChange(this.#context, { initTransactions }, 'initTransactions', timeoutMs, ({ retriable }) => retriable)

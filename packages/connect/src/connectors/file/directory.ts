@@ -133,7 +133,8 @@ export class DirectoryFollower {
     cursor.isRotated = true;
     if (cursor.file === undefined ? this.#hasScanned : await cursor.matches(cursor.file)) return;
     cursor.file = undefined;
-    // The inode has other contents now. If those come to resemble the old ones, they are still new lines.
+    // The inode has other contents now, so the cursor forgets it. If the same lines are written to that file again, they must
+    // count as new, and not as those that the cursor has read.
     if (this.#files.has(cursor.offset.inode)) cursor.offset = { ...cursor.offset, inode: '' };
     const { name, position } = cursor.offset;
     this.#context.log.warn(

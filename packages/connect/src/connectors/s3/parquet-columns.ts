@@ -90,7 +90,10 @@ const scalars = new Map<string, readonly [ElementType, Convert]>([
   ['bytes', [{ type: 'BYTE_ARRAY' }, toBytes]],
 ]);
 
-/** Returns a converter that makes the empty string null. MaskField writes it, and so does a delete event for a required UUID. */
+/**
+ * Returns a converter that makes the empty string null. That is not a valid UUID or timestamp, but the MaskField transform writes
+ * it, and so does a delete event for a required UUID.
+ */
 const unlessEmpty = (convert: Convert) => (value: unknown) => (value === '' ? null : convert(value));
 
 const toUuid = (value: unknown) =>

@@ -48,7 +48,8 @@ export function operationsOf(event: SinkEvent, target: Target, config: SinkConfi
   if (event.kind === 'tombstone' && event.record.key === null) return [];
   const deletion = deletionOf(event, target);
   if (event.newKey === undefined || !isOrdered || !target.key.every((name) => isWritable(target, name))) return [deletion];
-  // The create event that follows may lack unchanged TOAST values. Moving the row keeps them.
+  // The source reports a changed key as a delete event with `newKey`, and then a create event. That may have placeholders for
+  // unchanged values, so the row is moved instead of deleted, which keeps them.
   return [{ ...deletion, kind: 'move', newKey: keyValuesOf(event, event.newKey, target) }];
 }
 
@@ -144,7 +145,8 @@ function schemaOf(event: SinkEvent, target: Target, { name, assumedSchema }: Tar
     (isWholeKey ? record.keySchema : fieldOf(record.keySchema, name));
   if (declared !== undefined) return declared;
   if (encodings !== undefined) return literalSchema;
-  // A tombstone may follow a change event or a plain record. Only the latter has decimals and bytes in PostgreSQL's syntax.
+  // A tombstone has only a key, and does not say whether it is captured or plain. A key such as `12.50` or `\x1f` is in
+  // PostgreSQL's syntax, so it is taken as plain. A captured one would have such values in base64.
   const isPlain = event.kind === 'tombstone' ? typeof value === 'string' && /^(-?[\d.]+$|\\x)/.test(value) : !event.isEnvelope;
   if (isPlain) return undefined;
   if (!hasScaleOrUnit(assumedSchema)) return assumedSchema;

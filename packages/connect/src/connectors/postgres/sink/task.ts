@@ -31,8 +31,10 @@ interface Obstacle {
 const begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '60s';
   SET CONSTRAINTS ALL IMMEDIATE`;
 
-// A snapshot is in key order, and a batch can end within a source transaction, so a row can arrive before the row that it refers
-// to. The source has checked the foreign key already. Like PostgreSQL's own replication, this turns the check and triggers off.
+// Captured changes (those from change data capture) can bring a row before the row that it refers to: the source's snapshot is in
+// key order, and a batch can end within a source transaction. The source has checked the foreign key already, so this turns the
+// check and triggers off, as PostgreSQL's own replication does. Without the privilege it does nothing, and `#reject` explains a
+// violation.
 const actAsReplica = `DO $$ BEGIN SET LOCAL session_replication_role = replica;
   EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
 const foreignKeyViolation = '23503';
@@ -62,7 +64,8 @@ export class PostgresSinkTask implements SinkTask {
   /** Applies a batch in one transaction. After an error the worker closes the task, which rolls the transaction back. */
   async write(batch: SinkBatch): Promise<void> {
     const { planned, obstacle } = await this.#plan(batch);
-    // The records before an obstacle are committed, because they may no longer fit the table once it has been migrated.
+    // The records before an obstacle are committed now. The user may alter the table to get past the obstacle, and the older
+    // records might not fit it afterwards.
     if (obstacle === undefined || planned.length > 0) {
       await this.#database.execute(planned.some((each) => each.mayPrecedeParent) ? `${begin}; ${actAsReplica}` : begin);
       await this.#offsets.advance({ ...batch, nextOffset: obstacle?.offset ?? batch.nextOffset });

@@ -76,7 +76,8 @@ export function unknownScaleError(): InexactError {
 
 /**
  * Converts a value to PostgreSQL's text format. Throws if the value does not fit its schema. It also throws if the column would
- * round a captured value, or one of a logical type such as a decimal. Other values are rounded as in any INSERT.
+ * round a value that comes from change data capture (`isCaptured`), or one of a logical type such as a decimal. Other values are
+ * rounded as in any INSERT.
  */
 export function toText(value: unknown, schema: Schema | undefined, type: ColumnType, isCaptured: boolean): string | null {
   if (value === null || value === undefined) return null;
@@ -118,7 +119,8 @@ function numberToText(value: number | bigint | WideNumber, schema: Schema | unde
       return microsToInterval(String(value));
     default:
       if (temporalTypes.has(type.name)) throw unknownScaleError();
-      // JSON has the shortest digits of a 32-bit float, which as a double would be another number.
+      // JSON writes a 32-bit float with the fewest digits that identify it, such as 0.1. A `float8` column would take that as the
+      // double 0.1, but the float's value is 0.10000000149011612.
       return signedText(schema?.type === 'float' && type.name === 'float8' ? Math.fround(Number(value)) : value);
   }
 }

@@ -81,7 +81,8 @@ export class CapturedTables {
       if (!isComplete) this.#scheduleSnapshot(table);
       this.#record(table, storage, true);
     }
-    // A table that still waits to be published must count as new when it is.
+    // A table counts as new if its OID is above `oidMax`. While a new table cannot be published, `oidMax` stays where it is, so
+    // that the table still counts as new, and gets its snapshot, once it is published.
     if (isFirstUpdate || plan.uncaptured.every(({ table }) => table.oid <= progress.oidMax)) progress.oidMax = plan.oidMax;
   }
 
@@ -94,6 +95,8 @@ export class CapturedTables {
     const name = displayName(table);
     const storage = (await this.#storageOf([table])).get(table.oid);
     if (storage?.isPublishedThroughRoot) return [];
+    // The name now refers to another table than the stored one. The topics of this name and of the table's former name are out of
+    // date.
     if (progress.captured.get(name)?.oid !== table.oid)
       for (const [other, known] of progress.captured)
         if ((other === name || known.oid === table.oid) && known.isCurrent && !progress.pending.has(known.oid))
@@ -109,8 +112,10 @@ export class CapturedTables {
   }
 
   /**
-   * A rewrite of the table erases the catalog's evidence of a dropped default, so a new column qualifies only if the files are
-   * unchanged. A column that is excluded stops qualifying for good, because it can get values that no event carries.
+   * Returns the table's null columns, and stores them. Say a column is added with a default, which is then dropped. The existing
+   * rows keep that value, and only `atthasmissing` shows it, until a rewrite of the table clears that flag. So a new column
+   * qualifies only if the table's files are unchanged. A column that the settings exclude stops qualifying for good, because it
+   * can get values that no event carries.
    */
   #updateNullColumns(table: TableName, known: CapturedTable, { files, lastColumn, plainColumns }: Storage): string[] {
     const columns = plainColumns.filter(

@@ -89,7 +89,9 @@ export class EventWriter {
     const row = after ?? before;
     const hasKey = row !== undefined && table.keySchema !== undefined;
     const unconverted: Unconverted = [];
-    // The change that repairs or deletes a bad row must pass. Its old values matter only if they identify the row.
+    // A bad row has a value that its schema cannot express, such as a decimal NaN. The change that repairs or deletes it must not
+    // be rejected for that old value. So problems in the old row count only if the table has no key, and the old values are all
+    // that identifies the row.
     const beforeJson = table.rowJson(before, hasKey ? undefined : unconverted);
     const rows = `{"before":${beforeJson},"after":${table.rowJson(after, unconverted)}`;
     const record = {

@@ -84,8 +84,8 @@ export async function waitForEarlierWrites(database: Database, { signal, startin
 }
 
 /**
- * Waits until other sessions see a transaction's effects. Its commit reaches the stream earlier, by a whole round trip with a
- * synchronous standby.
+ * Waits until other sessions see a transaction's effects. The replication stream can deliver its commit before then. With a
+ * synchronous standby, the commit becomes visible only once the standby has confirmed it.
  */
 export async function waitUntilVisible(database: Database, transactionId: number | null, signal: AbortSignal): Promise<void> {
   while ((await openTransactions(database)).some(({ id }) => Number(id) === transactionId))

@@ -135,8 +135,8 @@ export class TableFormat {
   }
 
   /**
-   * Adds the values that the key cannot express to `unconverted`. They are never tolerated, because a replacement could be
-   * another row's key.
+   * Returns a row's key as JSON. A value that does not fit the key's schema is added to `unconverted`, even in the mode `warn`.
+   * Writing a replacement such as 0 instead could give the key of another row.
    */
   keyJson(row: Row, unconverted: Unconverted): string {
     return this.#json(this.#keyFields, row, unconverted);

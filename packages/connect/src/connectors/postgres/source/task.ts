@@ -86,9 +86,10 @@ async function keepUpTo(lastKey: readonly string[], changes: readonly Change[], 
 }
 
 /**
- * When a key change moves a row into the delivered range, its unchanged TOAST values are neither in the WAL nor in the topic,
- * and the scan will not reach it. They are read from the snapshot. If the snapshot lacks the key, a later change deletes the row
- * or moves it again, which is why moves within the range are completed too.
+ * Fills in the large (TOAST) values of a row whose key has changed. PostgreSQL does not log those that an update leaves
+ * unchanged. Say the keys up to 500 are delivered, and key 900 becomes 7. The topic never had that row, and the scan will not
+ * return to 7, so the values are read from the snapshot. If the snapshot lacks key 7, a later change deletes the row or moves it
+ * again, say to 8. That is why moves within the delivered range are filled in too.
  */
 async function completeMovedRow({ table: format, before, after }: Change, table: SnapshotTable): Promise<Row | undefined> {
   if (before === undefined || !after?.includes(undefined) || !format.isKeyChanged(before, after)) return after;
@@ -96,7 +97,10 @@ async function completeMovedRow({ table: format, before, after }: Change, table:
   return format.layout.columns.map(({ name }, index) => (after[index] === undefined ? current?.[name] : after[index]));
 }
 
-/** The check locks partitions briefly. It gives up well before `deadlock_timeout`, so that it does not abort a migration. */
+/**
+ * `PublicationMonitor.check` locks table partitions briefly. It gives up well before PostgreSQL's `deadlock_timeout`, so that it
+ * does not abort a migration.
+ */
 const lockTimeoutMs = 100;
 const lockNotAvailable = '55P03';
 
@@ -254,7 +258,8 @@ class CaptureTask {
         this.#context.starting(publishing);
         await this.#tables.update(plan);
         this.#progress.awaitsEarlierWrites ||= plan.additions.length > 0;
-        // Whether a table gets a snapshot depends on whether it was already published, so that decision must be durable first.
+        // `update` has scheduled snapshots for tables that are not published yet. After `publish`, a restarted task could no
+        // longer tell which those were, so the offsets must be committed first.
         const batch = this.#batchOf([]);
         const committed = this.#progress.whenCommitted(batch);
         yield batch;
