@@ -27,8 +27,8 @@ interface Page extends Target {
 export const page = globalThis as unknown as Page;
 
 /**
- * Completes gateway addresses as a link would be. A path, or no address at all, means the page's own host. A page that has TLS may
- * do without it only on the local machine, so any other host gets it too.
+ * Completes gateway addresses as a link would be. A path, or no address at all, means the page's own host. Browsers let an https
+ * page connect without TLS only to the local machine, so on such a page any other host without a scheme gets `https://`.
  */
 export function onPage(addresses?: GatewayAddresses): GatewayAddresses {
   const { location } = page;

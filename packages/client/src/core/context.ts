@@ -10,8 +10,9 @@ import type { Observer } from './observer.js';
 import type { RecentTopics } from './recent-topics.js';
 import type { Tracing } from './tracing.js';
 
+/** The changes (requests such as a topic's deletion; see changes.ts) that got no response, and so may still take effect. */
 export interface UnansweredChanges {
-  /** The monotonic time at which they are all void. */
+  /** The monotonic time by which each has either reached the controller or never will. */
   voidAtMs: number;
 }
 

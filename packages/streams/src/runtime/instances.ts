@@ -16,8 +16,9 @@ export function instancesOf({ members }: Pick<GroupStatus, 'members'>): readonly
 }
 
 /**
- * Returns the partition numbers for which a member keeps standby state. The first standby of a number is the member that the
- * group's assignor would give it to if its owner left. The second would get it if that one left too, and so on.
+ * Returns the partition numbers for which a member is a standby: it keeps a copy of the state of their tasks, to take over
+ * quickly. The first standby of a partition is the member that the group's assignor would give it to if its owner left. The
+ * second would get it if that one left too, and so on.
  */
 export function standbyNumbers(
   instances: readonly Instance[],

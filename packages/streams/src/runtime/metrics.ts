@@ -8,7 +8,9 @@ export interface TaskStatus {
   /** `SUBTOPOLOGY_PARTITION`, as in Kafka Streams. */
   readonly id: string;
   readonly state: 'restoring' | 'running' | 'standby';
-  /** The input offsets that a running task is known to have left. For other tasks, the changelog offsets. */
+  /**
+   * How many input offsets a running task is known to be behind. For a restoring or standby task, its unread changelog offsets.
+   */
   readonly lag: number;
 }
 

@@ -70,7 +70,8 @@ export class CredentialSource {
         this.#resolve = resolve;
         cancel = this.#clock.after(this.#timeoutMs, () => reject(timedOut('the call', this.#timeoutMs).reason));
         Promise.resolve(this.#provider?.()).then((token) => {
-          // An error page can be so large that the node would close the connection without rejecting it.
+          // A provider may return an HTTP error page by mistake. That can be so large that the node would close the connection
+          // without reporting an invalid token.
           if (typeof token !== 'string' || !/^[\w.=+/-]{1,65536}\s?\s?$/.test(token)) return reject('it did not return a JWT');
           this.#current ??= { token: token.trim() };
           this.#resolve?.(this.#current);

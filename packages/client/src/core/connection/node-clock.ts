@@ -24,8 +24,8 @@ export class NodeClock {
   }
 
   /**
-   * Corrects the estimate if the clocks have drifted apart, or the node's was set back. A response was not sent before its
-   * request, however long it then waited behind other messages.
+   * Corrects the estimate if the clocks have drifted apart, or the node's was set back. The node read `nodeMs` between the
+   * request and its response. If those were at local times 100 and 130, and `nodeMs` is 5000, the offset is from -4900 to -4870.
    */
   noteResponse(nodeMs: number, requestedMs: number, nowMs: number): void {
     this.#offsetMs = Math.min(Math.max(this.#offsetMs, requestedMs - nodeMs), nowMs - nodeMs);

@@ -38,7 +38,7 @@ function requestOffsets(
   const { connection, recentTopics } = context;
   return withRetries(context, context.requestTimeoutMs, async (ms) => {
     const reply = await recentTopics.request(request.topic, () => connection.call({ listOffsets: request }, 'listOffsets', ms));
-    // A node that is shutting down does not wait for leaders. The next one will.
+    // A node that is shutting down reports an error instead of waiting for a partition's leader. Retry on the next connection.
     if (connection.welcome === undefined && reply.offsets.some(({ error }) => error))
       throw connectionLost(connection.lastFailure);
     return reply;

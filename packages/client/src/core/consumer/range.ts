@@ -62,7 +62,8 @@ export async function* readRange<Key, Value>(
   // A response can go beyond the range.
   const onError = (error: RecordError) => error.offset < (limit as number) && options.onError?.(error);
   try {
-    // A new leader's high watermark may lag behind the committed records. A fetch shows it all the same, but a lookup waits.
+    // The range ends at the high watermark in the first fetch response. Just after an election, that may still be below records
+    // that are committed. A lookup of 'end' waits until the new leader has caught up, so one is made first.
     const caughtUp = endOffset === undefined ? ports.offsetOf('end') : undefined;
     let [at] = await unlessAborted(Promise.all([startOf(from, ports), caughtUp]), signal);
     while (limit === undefined || offsetOf(at) < limit) {

@@ -68,7 +68,8 @@ export function sendWithRetries(
   const attempt = () =>
     send().catch((error: unknown) => {
       if (!(error instanceof BatchRejectedError)) throw error;
-      // After an outage, the client's node can be the one whose time is wrong, until the others correct it.
+      // If the timestamp was rejected, try the local clock. After an outage, the client's node can be the one whose time is
+      // wrong.
       return send({ [alone]: true, ...(error.code === 'invalid-timestamp' && { timestamp: context.clock.wallMs() }) });
     });
   return withRetries(context, timeoutMs, attempt, (error) => isTransient(error) && isWanted());

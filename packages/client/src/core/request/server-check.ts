@@ -34,7 +34,10 @@ export class ServerCheck {
     this.#servedUntilMs.set(topic, this.#context.clock.monotonicMs() + forMs);
   }
 
-  /** Resolves when a request may be sent. A caller that waits for a server needs only the topic, which it does not create. */
+  /**
+   * Resolves when a request may be sent. With `waitsForServer`, it is enough that the topic exists, and this waits for that
+   * instead of throwing. It never creates the topic.
+   */
   async check(topic: string, waitsForServer: boolean, isWanted: () => boolean): Promise<void> {
     for (let waitedMs = 0; isWanted(); waitedMs += pollMs) {
       if (!this.#queries.has(topic))

@@ -22,7 +22,8 @@ const isSameLog = (cursor: Cursor, candidate: Candidate) => candidate.logName ==
 const isSameFile: Rule = (cursor, candidate) => candidate.inode === cursor.offset.inode && cursor.matches(candidate.file);
 
 /**
- * Matches a copy of the cursor's file. Under the log's own name more bytes must match, because a new log may repeat a few lines.
+ * Matches a copy of the cursor's file. A file under the log's own name, such as app.log, counts only if the cursor has read at
+ * least `tailSize` bytes, because a new log may begin with the same few lines as the old one.
  */
 const isCopy: Rule = (cursor, candidate) =>
   isSameLog(cursor, candidate) && (isRotated(candidate) || cursor.offset.position >= tailSize) && cursor.matches(candidate.file);
