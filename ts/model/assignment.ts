@@ -25,8 +25,8 @@ export interface ShardAssignment {
   readonly shard: number;
   readonly host: readonly HostedPartition[];
   /**
-   * Partitions whose topic has been durably deleted, or whose reassignment to other nodes is committed. The shard stops
-   * accepting appends and writes a tombstone before it responds.
+   * Partitions whose topic has been durably deleted, or whose reassignment to other nodes is committed. The shard stops accepting
+   * appends and durably renames the partition's directory before it responds. The files are removed later.
    */
   readonly remove: readonly PartitionName[];
   /**

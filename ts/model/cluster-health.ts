@@ -20,6 +20,7 @@ export const unhealthyMax = 100;
 function healthOf({ minInSyncReplicas }: TopicRoute, route: PartitionRoute): PartitionHealth {
   const { leader, replicas, isr, offlineReason } = route;
   if (leader === noNode || (offlineReason !== undefined && replicas.length === 1)) return 'offline';
+  // An in-sync replica whose disk is full cannot store new records, so it does not count towards min.insync.replicas.
   const writableCount = isr.length - (replicas.length > 1 ? (route.fullReplicas?.length ?? 0) : 0);
   if (writableCount < requiredIsrCount(route, minInSyncReplicas)) return 'under-min-isr';
   return isr.length < replicationFactorOf(route) ? 'under-replicated' : 'healthy';

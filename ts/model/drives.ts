@@ -8,7 +8,10 @@ export interface DriveReport {
   readonly id: number;
   readonly path: string;
   readonly state: DriveState;
-  /** The drive's shards, which follow those of the drives before it. A drive that was not opened has none. */
+  /**
+   * The number of shards, the storage threads, on this drive. A node numbers its shards through its drives in order. A drive that
+   * was not opened has none.
+   */
   readonly shardsCount: number;
   readonly totalSize: number;
   readonly freeSize: number;

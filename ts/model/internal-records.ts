@@ -36,6 +36,7 @@ export function recordsFrom(bytes: Uint8Array, from: number): Result<readonly Re
     for (const read of iterateRecords(header, recordsOf(batch, header))) {
       if (!read.ok) return unreadable(read.error);
       const { offset, timestamp, key, value } = read.value;
+      // Every record of a coordinator has a key, which says what it is about. One without a key cannot be applied.
       if (offset < from || key === null) continue;
       const record = { key, value: value ?? undefined, timestampMs: timestamp, offset };
       run.records.push(header.isTransactional ? { ...record, producerId } : record);

@@ -2,7 +2,7 @@ import type { Clock } from '@millrace/common/clock';
 
 /** Tasks start without delay until they have used this much more time than the thread's other work. */
 const burstMs = 5;
-/** A task that seems to take longer was probably suspended together with its process. */
+/** The longest pause after a task. One that seems to have run for longer was probably suspended together with its process. */
 const pauseMsMax = 500;
 /** Long strings make slow map keys. Keys that share this many characters share a queue. */
 const keyLengthMax = 256;

@@ -97,7 +97,7 @@ export interface TopicRoute {
   readonly batchSizeMax: number;
   readonly isLogAppendTime: boolean;
   readonly rules: ProduceRules;
-  /** Absent for `events`. */
+  /** Absent for a topic of the kind `events`. */
   readonly kind?: DescribedKind;
   /** Present if retention can delete the latest record of a key, although the topic does not ask for its keys to expire. */
   readonly losesRows?: true;
@@ -109,7 +109,7 @@ export interface TopicRoute {
   readonly deleteRetentionMs?: number;
   readonly compactionLagMs?: number;
   readonly keyTtlMs?: number;
-  /** Present if the topic is the read-only copy that a link mirror keeps of another cluster's topic. */
+  /** Present if the topic is a read-only copy of another cluster's topic, which a mirror keeps up to date. */
   readonly isMirror?: true;
   /** Whether replicas keep an index of their records by key. Absent until a setting or a read by key has decided that. */
   readonly keyIndex?: KeyIndexSetting;
@@ -191,7 +191,7 @@ export interface KeyQuery {
 export interface KeyRead extends CompactionBounds {
   /** The batches with every wanted record below `batches.next`. Their memory stays valid. If absent, read the log at `from`. */
   readonly batches?: Batches | undefined;
-  /** Without batches: the record at `from` is wanted, and no other near it. */
+  /** Without batches: the record at `from` is wanted and no other near it, so reading one batch of the log is enough. */
   readonly isIsolated: boolean;
   /** Without batches: the read has taken one step of a long pass over the index, and the same query takes the next. */
   readonly isUnfinished?: boolean | undefined;
@@ -430,7 +430,7 @@ export interface PartitionDescription extends PartitionOffsets {
 }
 
 export interface TieringState {
-  /** False until a new leader has taken over the remote log. `logStart` is a lower bound until then. */
+  /** False until a new leader has learned what the bucket holds. `logStart` is a lower bound until then. */
   readonly isLogStartKnown: boolean;
   readonly localStartOffset: Offset;
   /** The first offset that has not been uploaded. */
@@ -445,7 +445,7 @@ export interface CompactionState {
   readonly cleanedOffset: Offset;
   /** Size of the segments that are not compacted, including the active one. */
   readonly dirtySize: number;
-  /** Whether the last pass failed. */
+  /** Whether the last attempt to compact the log failed. */
   readonly isUncleanable: boolean;
 }
 
@@ -497,7 +497,7 @@ export type AppendContext = TransactionContext | AppendCondition;
 
 /** One gateway's interface to one shard. Calls of the same kind for the same partition start in call order. */
 export interface ShardPort {
-  /** The batch is copied before this returns. `acks` defaults to `all`. Only a shard of another node uses a transaction. */
+  /** The batch is copied before this returns. `acks` defaults to `all`. Only a remote shard uses a transaction context. */
   append(
     handle: number,
     batch: Uint8Array,
@@ -524,7 +524,10 @@ export interface ShardPort {
    * reserved, and never exceed `sizeMax`.
    */
   hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): SubmitStatus;
-  /** Takes one step of a read by the replica's key index, which this opens unless it is off. Without one, it gives `undefined`. */
+  /**
+   * Takes one step of a read by key, using the replica's key index, which lists where each key's records are. It opens the index
+   * if necessary. The result is `undefined` if there is none, as when the topic has turned it off.
+   */
   select(handle: number, query: KeyQuery, done: (result: Result<KeyRead | undefined, Failure>) => void): SubmitStatus;
   /** Finds the first record at or after the timestamp. The result is `undefined` if the isolation level may read none. */
   find(
@@ -539,7 +542,7 @@ export interface ShardPort {
     leaderEpoch: number,
     done: (result: Result<{ readonly leaderEpoch: number; readonly end: Offset }, Failure>) => void,
   ): SubmitStatus;
-  /** Unlike every other call, this one also works on a replica that this node does not lead. */
+  /** Works on any replica of this node, even on a follower that may not serve consumers. */
   describe(handle: number, done: (result: Result<PartitionDescription, Failure>) => void): SubmitStatus;
   /**
    * Advances the log start offset to `to`, or to the high watermark if `to` is undefined. Responds with the log start

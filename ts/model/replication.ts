@@ -17,7 +17,7 @@ export interface PartitionRole extends PartitionName {
   readonly leader: number;
   /** The shard that holds the partition on the leader's node. */
   readonly leaderShard: number;
-  /** `leaderShard` may not be the partition's default shard. */
+  /** Set if `leaderShard` might differ from the partition's default shard, because the replica was moved there. */
   readonly hasLeaderMoved?: true;
   readonly leaderEpoch: number;
   /** Increases with every committed change to the partition, including a rejected ISR proposal. */

@@ -102,7 +102,7 @@ export interface VersionKey {
 export type Visibility = 'live' | 'deleted' | 'all';
 
 export interface ReadOptions {
-  /** Identifies the sender. Senders take turns at parsing. */
+  /** Identifies the sender. Schemas are parsed round-robin by sender, so that one cannot hold up the others. */
   readonly client: string;
   readonly visibility: Visibility;
   /** Whether a Protobuf schema is returned as a descriptor in base64. */

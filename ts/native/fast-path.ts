@@ -85,7 +85,10 @@ export class FastPath {
     this.binding.grant(protocol === 'websocket', number, access === 'write', topicIds);
   }
 
-  /** Allows writes within the rules: without a producer ID, with this one, or with one from an earlier call. */
+  /**
+   * Lets a visitor, a client with a limited token, write to the topic within the rules. Its batches may have no producer ID, this
+   * one, or one from an earlier call.
+   */
   grantVisitor(
     { protocol, number }: FastPathConnection,
     topicId: string,
@@ -146,7 +149,10 @@ export class FastPath {
     return this.binding.stalled(stalledMs) ?? undefined;
   }
 
-  /** Passes the frame of a Fetch request through the connection's session. Fails with a Kafka error code. */
+  /**
+   * Passes the frame of a Fetch request through the connection's incremental fetch session (KIP-227), which Rust keeps. Fails
+   * with a Kafka error code.
+   */
   acceptFetch(connection: number, frame: Uint8Array): Result<SessionFetch, number> {
     const accepted = this.binding.acceptFetch(connection, frame);
     return typeof accepted === 'number' ? failed(accepted) : ok(accepted);

@@ -15,7 +15,10 @@ import { decodeFileRegion, type FileRegion } from './slices.js';
 export const headerWords = 4;
 export const eventWords = 10;
 
-/** Reasons for rejecting an append. Except for `unconfirmed` and the last three, the batch was not written. */
+/**
+ * Reasons for rejecting an append. The batch may have been written if the code is `unconfirmed`,
+ * `not-enough-replicas-after-append`, `leader-changed` or `replication-timed-out`. With any other code it was not.
+ */
 export const rejectionCodes = [
   'too-short',
   'unsupported-magic',
@@ -149,17 +152,23 @@ export interface LogEvents {
   found(partition: number, requestId: number, result: Result<TimestampMatch | undefined, StoreFailure>): void;
   /** Completes a zero-copy read that was pending because some of its pages had been evicted. */
   fileRegion?(partition: number, requestId: number, slice: FileRegion): void;
-  /** The store needs the leased file, so the lease must be released. Only for callers of zero-copy reads. */
+  /**
+   * A zero-copy read returns a range of a file with a lease, which keeps it unchanged. The store now needs to change or close
+   * that file, so the lease must be released. Only for callers of zero-copy reads.
+   */
   recalled?(partition: number, lease: number): void;
   /** The high watermark of a watched partition has moved. */
   advanced?(partition: number): void;
-  /** There are ISR proposals to take. Only in a store with roles. */
+  /** A leader on this shard wants to change its ISR. `takeIsrProposals` has the details. */
   isrProposed?(): void;
-  /** This leader has given a marker its offset. The marker counts once the high watermark has passed it. */
+  /**
+   * This leader has given an offset to a marker, which commits or aborts a transaction. The marker takes effect once the high
+   * watermark has passed it.
+   */
   markerAppended?(partition: number, marker: LogMarker): void;
   /** Completes `findAborted`. Unless it failed, `takeAborted` has the result. */
   abortedFound?(requestId: number, failure: StoreFailure | undefined): void;
-  /** There are repair notices to take. */
+  /** A repair step has ended, or a read has met damage. `takeRepairNotices` has the details. */
   repairNoticed?(): void;
   offline(by: 'journal' | 'segment' | 'checkpoint', reason: string): void;
 }

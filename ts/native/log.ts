@@ -70,7 +70,10 @@ export interface LogClock {
   monotonicMs(): number;
   /** The wall clock at start plus the monotonic time since, so that a clock jump cannot delete data early. */
   wallMs(): number;
-  /** See `Clock`. */
+  /**
+   * The wall-clock time against which stored timestamps expire. It is negative infinity until a majority of the nodes has
+   * confirmed this node's time, so that a wrong clock deletes nothing.
+   */
   expiryMs?(): number;
 }
 
@@ -270,7 +273,8 @@ export class LogStore {
   }
 
   /**
-   * Appends a batch, or an import, that is too large for a ring. The bytes are copied, so the caller may reuse them on return.
+   * Appends a batch that is too large for a ring, or the several batches of an import. The bytes are copied, so the caller may
+   * reuse them on return.
    */
   appendLarge(
     partition: number,
@@ -361,7 +365,10 @@ export class LogStore {
     this.#deliver(events);
   }
 
-  /** Tells the store when it may start or must stop expiring. Returns the wall-clock time that this applies to. */
+  /**
+   * Tells the store whether it may delete data by age, whenever that changes. It may not while the clock gives no expiry time.
+   * Returns the wall-clock time for the store's next tick.
+   */
   #syncExpiry(): number {
     const expiryMs = expiryTimeOf(this.#clock);
     const mayExpire = Number.isFinite(expiryMs);
@@ -428,7 +435,10 @@ export class LogStore {
     return ok({ bounds: boundsAt(words, 0), found: decodeFileRegion(words, boundsWords) });
   }
 
-  /** Like `read`, in the log as it was in an earlier generation. It fails as out of range once those files are deleted. */
+  /**
+   * Like `read`, in the log as it was in an earlier generation. Compaction starts a new one each time that it replaces segment
+   * files. It fails as out of range once those files are deleted.
+   */
   reread(
     partition: number,
     requestId: number,
@@ -444,6 +454,7 @@ export class LogStore {
   #decodeRead(result: number): Result<ReadResult<ReadOutcome>, StoreFailure> {
     const words = this.#readWords;
     const at = boundsWords;
+    // The result is the number of slices, -1 for a pending read, or -1 minus the index of a failure code.
     if (result < -1) return failed(storeFailureOf(-1 - result, words[at] ?? 0, words[at + 1] ?? 0, words[at + 2] ?? 0));
     return ok({ bounds: boundsAt(words, 0), found: this.#found(result) });
   }

@@ -54,8 +54,8 @@ export interface ListenOptions {
 
 export interface NetOptions {
   /**
-   * All the memory that frames are received into, apart from oversize buffers. Shared memory like the rings, sized from the
-   * node's budget.
+   * All the memory that frames are received into, apart from oversize buffers. It is shared memory, sized from the node's memory
+   * budget. An oversize buffer holds one frame that is too large for the pool.
    */
   readonly pool: Uint8Array;
   /** Limits the connections, counting those of other `Net` instances too. */
@@ -159,7 +159,10 @@ export class Net {
   readonly #memories: Uint8Array[] = [];
   /** When `tick` must be called even without a wake-up. Undefined if there is no deadline. */
   deadlineMs: number | undefined;
-  /** Rejected fast-path requests as of the last tick. On the Kafka sockets, this also counts the events of forwarded batches. */
+  /**
+   * Rejected fast-path requests as of the last tick. On the Kafka sockets, this also counts the pending events about batches that
+   * were forwarded to a leader on another node.
+   */
   rejectionsCount = 0;
   /**
    * Bytes buffered because sockets did not accept them. When this is high, the caller starts no more reads for slow
@@ -460,7 +463,7 @@ export class Net {
   }
 
   /**
-   * Interrupts all buffered sends from a leased file, which must happen before the file may change. A tick is then due and
+   * Interrupts all buffered sends from a segment file, which must happen before the file may change. A tick is then due and
    * reports `sendInterrupted`.
    */
   revokeFile(file: number): void {
@@ -522,18 +525,27 @@ export class Net {
     this.#native.setAdminListener(listener);
   }
 
-  /** Counts a pending login as a client. Returns false if the node has no room for it, and the caller must then close it. */
+  /**
+   * Counts a connection that has just logged in against the limit of clients. Returns false if the node has no room for it, and
+   * the caller must then close it.
+   */
   onLogin(connection: number, isVisitor: boolean): boolean {
     this.#isTickDue = true;
     return this.#native.onLogin(connection, isVisitor);
   }
 
-  /** Lowers the connection's frame size, and lets its incomplete frames compete only with those of other visitors. */
+  /**
+   * Marks the connection as a visitor, a client with a limited token. That lowers its frame size, and the incomplete frames of
+   * all visitors may together hold only a quarter of the receive memory.
+   */
   limitVisitor(connection: number, frameSizeMax: number): void {
     this.#native.limitVisitor(connection, frameSizeMax);
   }
 
-  /** Makes a pending login compete as the address that a trusted proxy has forwarded. */
+  /**
+   * Sets the client address that a trusted proxy has forwarded. Connections that have not logged in are evicted by address, and
+   * would otherwise all count as the proxy's.
+   */
   setClientAddress(connection: number, host: string): void {
     this.#native.setClientAddress(connection, host);
   }

@@ -1,3 +1,7 @@
+// The TypeScript wrapper of the Raft implementation in Rust, which replicates the cluster's metadata. The journal is the file
+// that stores the log. A member is one copy of the log, and the quorum epoch is Raft's term. The caller supplies the time
+// (`tick`) and the network (`step`), and gets the committed entries and the messages to send from `processReady`.
+
 import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';
@@ -64,7 +68,8 @@ export class Consensus {
   }
 
   /**
-   * Withholds this node's vote until it has heard from the other voters, for at most `waitTicks`. Call it when the node starts.
+   * Withholds this node's vote until it has heard from the other voters, for at most `waitTicks`. Call it when the node starts,
+   * because its disk may have lost entries, and it could then help to elect a leader that lacks them.
    */
   guardVotes(waitTicks: number): void {
     this.#native.guardVotes(waitTicks);
@@ -130,8 +135,9 @@ export class Consensus {
   }
 
   /**
-   * Writes all that the journal lacks or, if it lacks nothing, its commit marker. Only one write may run at a time. After
-   * `done`, `processReady` returns what has waited for it.
+   * Writes all that the journal lacks. If it lacks nothing, this writes a commit marker: an empty write that records the previous
+   * one as durable, so that recovery can tell damage from a torn write. Only one write may run at a time. After `done`,
+   * `processReady` returns what has waited for it.
    */
   write(compaction: LogCompaction | undefined, done: (failure: Failure | undefined) => void): void {
     const failure = this.beginWrite(compaction);

@@ -39,7 +39,7 @@ export function decodeFileRegion(words: Float64Array, at: number): FileRegion {
   };
 }
 
-/** Numbers per slice, as native/src/binding/store.rs encodes it. */
+/** Numbers per slice, as native/src/binding/read_abi.rs encodes it. */
 export const logSliceWords = 7;
 
 export function decodeSlice(words: Float64Array, at: number): HotSlice {

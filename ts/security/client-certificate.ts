@@ -31,6 +31,7 @@ const keywords: ReadonlyMap<string, string> = new Map([
 export function describeCertificate(der: Uint8Array): ClientCertificate | undefined {
   try {
     const fields = childrenOf(childrenOf(elementsIn(der)[0])[0]);
+    // After the optional version come the serial number, the signature algorithm and the issuer.
     const [, , , validity, subject] = fields.slice(fields[0]?.tag === versionTag ? 1 : 0);
     const names = childrenOf(subject).map((name) => childrenOf(name).map(formatAttribute).join('+'));
     return { subject: names.reverse().join(','), expiresAtMs: timeOf(required(childrenOf(validity)[1])) };
@@ -51,6 +52,7 @@ function elementsIn(bytes: Uint8Array): readonly Element[] {
   const elements: Element[] = [];
   for (let at = 0; at < bytes.length;) {
     const first = required(bytes[at + 1]);
+    // A length byte below 0x80 is the length. Otherwise it is 0x80 plus the number of length bytes that follow.
     const start = at + 2 + (first < 0x80 ? 0 : first - 0x80);
     const end = start + (first < 0x80 ? first : bytes.subarray(at + 2, start).reduce((size, byte) => size * 256 + byte, 0));
     required(bytes[end - 1]);
@@ -110,6 +112,7 @@ function escaped(text: string): string {
 
 function timeOf({ tag, content }: Element): number {
   const text = String.fromCharCode(...content);
+  // A UTCTime has a two-digit year, which RFC 5280 places between 1950 and 2049.
   const century = tag !== utcTimeTag ? '' : text < '50' ? '20' : '19';
   const timeMs = Date.parse(`${century}${text}`.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/, '$1-$2-$3T$4:$5:$6Z'));
   return required(Number.isNaN(timeMs) ? undefined : timeMs);

@@ -48,7 +48,10 @@ export function parseInitialUsers(text: string): Result<readonly InitialUser[], 
   return ok(users);
 }
 
-/** Whether this is the user of `--dev` with its public password. Kafka's tools change only one mechanism at a time. */
+/**
+ * Whether this is the user of `--dev` with its public password. Every mechanism is checked, because Kafka's tools change only one
+ * at a time, and the other could still have that password.
+ */
 export async function hasDevelopmentLogin({ name, credentials }: Pick<InitialUser, 'name' | 'credentials'>): Promise<boolean> {
   if (name !== developmentUser.name || userFailure(name, credentials) !== undefined) return false;
   for (const mechanism of scramMechanisms) {
@@ -61,7 +64,8 @@ export async function hasDevelopmentLogin({ name, credentials }: Pick<InitialUse
 /** Why a node must not start in this cluster, or `undefined` if it may. */
 export async function developmentStartError(isDevelopment: boolean, tables: SecurityTables): Promise<string | undefined> {
   const wasDevelopment = tables.secrets.has(initialUserMarker(developmentUser));
-  // A secured cluster stores no users if they log in with certificates or OAuth.
+  // `tables.users` alone does not show whether the cluster is secured: it is empty if all users log in with certificates or
+  // OAuth.
   if (isDevelopment && !wasDevelopment && (tables.users.size > 0 || tables.nodes.size > 0))
     return 'this cluster has its own users, and --dev would add one with a public password: start without --dev, or with another --data';
   const user = findUser(tables, developmentUser.name);

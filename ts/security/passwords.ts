@@ -57,8 +57,9 @@ export class Passwords {
   /**
    * Checks a plain password. A right password that is remembered succeeds at once, but a wrong one is counted as a failure only
    * after it has been hashed, which waits in a queue. A client could try thousands of guesses against the remembered password
-   * meanwhile. So an attempt is queued too while an earlier one for its name and network is, and one that missed the remembered
-   * password is counted even if the queue drops it.
+   * meanwhile. Two rules prevent that. While an attempt for a name and client network is queued, further ones are queued too,
+   * without a look at the remembered password. And an attempt that was compared with the remembered password and did not match
+   * counts as a failure even if the queue drops it.
    */
   async check(host: string, name: string, password: string): Promise<Attempt<Login>> {
     if (!this.#limiter.admits(host, name)) return this.#throttled(name);
@@ -130,7 +131,8 @@ export class Passwords {
 
   #claim(host: string, name: string, mechanism: ScramMechanism): Claim {
     const { tables } = this.#security;
-    // The key is stored with the first user. Before that, there is no name to hide.
+    // The secret from which decoys are derived is stored when the first user is created. Until then an empty one will do, because
+    // there is no name to hide.
     const decoy = decoyCredential(mechanism, tables.secrets.get(secretNames.decoyKey) ?? '', name);
     const user = findUser(tables, name);
     const credential = user?.credentials[mechanism];

@@ -26,8 +26,8 @@ export function passwordError(password: string): string | undefined {
 }
 
 /**
- * Writes 130 random bits in base 36, as Kafka's Java tools make salts. A salt then shows neither which tool created a user,
- * nor whether it is a decoy.
+ * Writes 130 random bits in base 36, as Kafka's Java tools make salts. A salt then shows neither which tool created a user, nor
+ * whether it was made up for a user that does not exist (`decoyCredential`).
  */
 function saltOf(random: Buffer): string {
   return Buffer.from((BigInt(`0x${random.toString('hex', 0, 17)}`) >> 6n).toString(36)).toString('base64');

@@ -103,8 +103,10 @@ export class Sessions {
   }
 
   /**
-   * Say a node whose clock is eight hours ahead revokes a user at 12:00, and so stamps 20:00. That would reject the provider's new
-   * tokens for eight hours. But the revocation was made before this thread learned of it, so that time replaces a later stamp.
+   * The time before which the tokens of an external identity provider count as revoked. It is normally the revocation's own
+   * timestamp. But say a node whose clock is eight hours ahead revokes a user at 12:00, and so stamps 20:00. That would reject
+   * the provider's new tokens for eight hours. A revocation must have been made before this thread learned of it, so a stamp that
+   * is clearly later is replaced with that time.
    */
   #providerCutoffMs(key: string): number {
     const { wallMs } = findRevocation(this.#security.tables, key);
@@ -151,6 +153,7 @@ export class Sessions {
     let hasMissedSome = false;
     for (const key of revoked) {
       const path: RevocationPath = JSON.parse(key);
+      // A path with null is a cutoff, [name] revokes all tokens of an issuer, and [name, subject] those of one subject.
       if (path.includes(null)) hasMissedSome ||= findRevocation(tables, key).atMs > this.#checkedMs;
       else if (path.length === 1) names.add(path[0] as string);
       else for (const session of [...(this.#sessions.get(key) ?? [])]) this.#review(session);

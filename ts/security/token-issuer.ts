@@ -74,6 +74,7 @@ export class TokenIssuer {
     const requestedEnd = Math.ceil((clock.rawWallMs() + Math.min(lifetimeMs, this.#settings.tokenLifetimeMsMax)) / 1000);
     const end = Math.min(requestedEnd, Math.floor(expiresAtMs / 1000));
     let token = await tokens.sign(login, end, { ...limits.value, allowKafka });
+    // The cluster creates its signing key when the first token is requested.
     if (token === undefined) {
       const created = await commands.createTokenKey(false);
       if (!created.ok) return created;

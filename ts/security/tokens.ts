@@ -1,5 +1,5 @@
-// Verifies and signs JWTs. They come from this cluster, from the issuer of a rule set for visitors, or from the OAuth provider for
-// trusted services. One's key is never used for another:
+// Verifies and signs JWTs. They come from this cluster, from the issuer of a rule set for visitors, or from the OAuth provider
+// for trusted services. A key of one of these sources never verifies a token of another:
 //
 //   header typ      algorithm    key                        claims
 //   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope),
@@ -80,7 +80,10 @@ export function hasSubjectOrKeys({ subject, scope }: Omit<TokenLimits, 'rules'>)
 export const definedFieldsOf = (fields: object) =>
   Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
 
-/** A value that no key can hold would grant nothing, and only make the token too long to be issued. */
+/**
+ * A JSON replacer that turns overlong claims into null. Rule sets put claims into the record keys that a visitor may use. A value
+ * that is longer than any key would grant nothing, and could make the token too long to be issued.
+ */
 const withoutOverlong = (_: string, value: unknown) =>
   typeof value === 'string' && Buffer.byteLength(JSON.stringify(value).slice(1, -1)) > filterLimits.keySizeMax ? null : value;
 
@@ -89,7 +92,10 @@ function visitorOf(token: Omit<TokenLimits, 'rules'>, allowKafka: boolean): Toke
   return token.limits ?? (token.scope !== undefined && (!allowKafka || hasSubjectOrKeys(token)) ? {} : undefined);
 }
 
-/** The signature is left out of the ID, because its holder can write it in several ways. */
+/**
+ * Gives a visitor without a subject an ID, the hash of its token, so that quotas can tell it from other visitors. The signature
+ * is left out of the hash, because the holder could write it in several ways and so get several IDs.
+ */
 function withTokenId(login: Login, token: string): Login {
   const { principal } = login;
   if (principal.visitor === undefined || principal.subject !== undefined) return login;
@@ -165,6 +171,7 @@ export class Tokens {
       holder: subject,
       rules,
       claims: claims && JSON.parse(JSON.stringify(claims, withoutOverlong)),
+      // Makes the token unique. Its hash is all that tells one visitor without a subject from another (`withTokenId`).
       ...(scope !== undefined && subject === undefined && { jti: randomBytes(9).toString('base64url') }),
       visitor: limits,
       rev,
@@ -232,7 +239,8 @@ export class Tokens {
     if (subjectProblem(subject) !== undefined) return wrongClaim('sub');
     if (iat === undefined) return wrongClaim('iat');
     if ((iat - issuerAheadSecondsMax) * 1000 > clock.rawWallMs()) return issuedAhead;
-    // A revocation is kept only for that long.
+    // The login ends at most `token.max.lifetime.ms` after the token was issued, because a revocation is kept only for that long.
+    // A token that lived longer would become valid again.
     const expiresAtMs = Math.min(claims.value.expiresAtMs, Math.floor(iat * 1000) + this.#lifetimeMsMax);
     if (expiresAtMs <= clock.rawWallMs()) return invalid('the token is older than token.max.lifetime.ms; get a new one');
     const { scope, notes } = fillRules(set, claims.value);
@@ -241,14 +249,16 @@ export class Tokens {
       principal: { name: visitorPrefix + set.name, host, expiresAtMs, subject, scope, visitor },
       mechanism: 'token',
       rules: { set, notes },
-      // Whatever the issuer's clock says, a revocation ends the logins from before it.
+      // The issuer's clock may be ahead. With `iat` in the future, a revocation that is made just after this login would not end
+      // it, so the time is capped at the present.
       issuedAfterMs: Math.min(iat * 1000, clock.rawWallMs()),
       isGatewayOnly: true,
     });
   }
 
   /**
-   * A revocation is kept only for `token.max.lifetime.ms`. Rounding `iat` and `exp` to whole seconds can add 2 s to a lifetime.
+   * Whether the token could become valid again after it was revoked, because a revocation is kept only for
+   * `token.max.lifetime.ms`. Rounding `iat` and `exp` to whole seconds can add 2 s to a lifetime.
    */
   #outlivesRevocations(iat: number, expiresAtMs: number): boolean {
     return expiresAtMs - iat * 1000 > this.#lifetimeMsMax + 2000;
@@ -316,7 +326,7 @@ function headerOf(token: string): JWSHeaderParameters | undefined {
   const [first = '', ...others] = token.split('.', 4);
   const header = token.length <= tokenLengthMax && others.length === 2 ? objectIn(first) : undefined;
   if (header === undefined) return undefined;
-  // Only these fields are kept, because a login may wait for the provider's keys.
+  // Only these fields are kept, to bound the memory of the many logins that may wait while a provider's keys are loaded.
   const { typ, alg, kid } = header;
   return { ...(typ === own.typ && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
 }

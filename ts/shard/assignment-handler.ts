@@ -30,6 +30,7 @@ class PendingAssignment {
   readonly failures = new Map<string, Failure>();
   readonly unremoved: HostResult[] = [];
   readonly #done: () => void;
+  // Starts at 1 for the `end` call that `assign` makes last, so that an operation that ends at once cannot complete it early.
   #waiting = 1;
 
   constructor(done: () => void) {
@@ -120,7 +121,8 @@ export class AssignmentHandler {
       partition.tier = new TieredLog(this.#ports.store, partition.handle, settings);
       partition.logStart = 0;
     }
-    // This comes last, or the index would drop its entries for tiered records.
+    // The key index, which lists where each key's records are, is configured after tiered storage. Otherwise it would drop its
+    // entries for the records that only the bucket has.
     this.#ports.keyIndexes.configure(partition, hosted.keyIndex);
   }
 
@@ -145,7 +147,10 @@ export class AssignmentHandler {
     return { topicId, partition, handle };
   }
 
-  /** The partitions of these topics that the shard holds but is not to host. */
+  /**
+   * The partitions of these topics that the shard holds but is not to host. They were deleted or reassigned while the node was
+   * down. `topics` are those for which `host` is complete, and only the first assignment after a start names any.
+   */
   #leftovers(topics: ReadonlySet<TopicId>, host: readonly PartitionName[]): readonly PartitionName[] {
     if (topics.size === 0) return [];
     const hosted = new Set(host.map(partitionIdKey));
@@ -158,7 +163,8 @@ export class AssignmentHandler {
     const failure = failures.get(partitionIdKey({ topicId, partition: index }));
     if (partition === undefined) return { ...name, failure: failure ?? { error: 'storage-failed' } };
     const { handle } = partition;
-    // A damaged partition would read as empty, and consumers at a later offset would start over.
+    // A damaged partition gets no handle, so that it is not served. It would read as empty, and consumers would find their
+    // offsets out of range and start over.
     if (this.#ports.store.partition(handle)?.isDamaged === true) return { ...name, failure: damaged(index) };
     return failure === undefined ? { ...name, handle } : { ...name, handle, failure };
   }
@@ -205,7 +211,7 @@ export class AssignmentHandler {
   #remove({ topicId, partition: index }: PartitionName, pending: PendingAssignment): void {
     const partition = this.#byName.get(partitionIdKey({ topicId, partition: index }));
     this.#ports.roles.deleted({ topicId, partition: index });
-    // Recovery has already applied the deletion.
+    // The shard does not have the partition, as when recovery at startup has already deleted it.
     if (partition === undefined) return;
     this.#forget(partition);
     pending.expect(1);
@@ -238,8 +244,8 @@ export class AssignmentHandler {
   }
 
   /**
-   * Forgets a partition whose creation failed, as the log has. Whatever the cause, creation is retried until it succeeds.
-   * Producers to other partitions are unaffected until one of their own appends runs out of space.
+   * Forgets a partition whose creation failed, as the store already has. Whatever the cause, creation is retried until it
+   * succeeds. Producers to other partitions are unaffected until one of their own appends runs out of space.
    */
   #onCreateFailed(partition: Partition, failure: Failure): Failure {
     const { topicId, index } = partition;

@@ -58,7 +58,7 @@ export class Cleaning {
     return false;
   }
 
-  /** The handle may belong to another partition by now. */
+  /** The partition that a survey described, if it is still here. It may have been deleted since, and its handle reused. */
   #find(log: CompactedLog): Partition | undefined {
     const partition = this.#partitions.get(log.handle);
     return partition !== undefined && partitionIdKey(partition.name) === partitionIdKey(log) ? partition : undefined;

@@ -1,7 +1,7 @@
 // A handover moves a partition between two running shards of one node. The old shard takes the step `release`. The new one takes
-// `adopt`, after which the partition serves again, and `await-checkpoint`, which waits until its own checkpoint has the
-// partition. The old shard can then `forget` it, and the new one takes `end`. The Rust store does the work
-// (native/src/storage/handover.rs), and this file turns each step into a promise.
+// `adopt`, after which the partition serves again, and `await-checkpoint`, which waits until its own checkpoint, the durable list
+// of its partitions' state, includes the partition. The old shard can then `forget` it, and the new one takes `end`. The Rust
+// store does the work (native/src/storage/handover.rs), and this file turns each step into a promise.
 
 import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
@@ -28,7 +28,10 @@ export interface HandoversPorts {
 }
 
 const pollIntervalMs = 2;
-/** A release waits this long for another operation or for the cleaner. The partition does not serve meanwhile. */
+/**
+ * A release waits this long for another operation or for compaction to finish with the partition. The partition does not serve
+ * meanwhile.
+ */
 const busyWaitMaxMs = 2000;
 const busyRetryMs = 20;
 const wentOffline: StepFailure = { code: 'offline', message: 'the shard went offline' };
@@ -97,7 +100,8 @@ export class Handovers {
       if (adopted.ok) handle = adopted.value;
       return adopted.ok ? undefined : adopted.error;
     });
-    // When the node stops, the store finishes the adoption and is closed before this line runs.
+    // The partition can be missing even after a success. If the node is stopping, the store finishes the adoption and is closed
+    // before this line runs.
     const state = failure === undefined ? store.partition(handle) : undefined;
     if (state === undefined) {
       this.#pending.delete(key);

@@ -6,6 +6,9 @@
 // and further appends fail too, because the coordinator no longer knows what the log holds. B is then abandoned: its caller has
 // an answer, but its result is still to come. The next `load` waits for that result, and for the high watermark to reach the log
 // end, and then reads whatever was stored.
+//
+// A marker is the control batch that commits or aborts a transaction. Markers do not come through `append`, so this file also
+// passes them to the coordinator, in log order with its own appends.
 
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -48,7 +51,10 @@ export interface InternalLogPorts {
   readonly requestId: (log: InternalLog) => number;
   /** Releases such a request id if its operation has ended without an event. */
   readonly forget: (requestId: number) => void;
-  /** The data areas of the store's rings, which hold the most recent markers. */
+  /**
+   * The data areas of the store's rings: the queues in shared memory through which other threads send it batches, including
+   * markers. A read of recent batches returns slices of this memory.
+   */
   readonly rings: readonly Uint8Array[];
 }
 
@@ -149,7 +155,8 @@ export class InternalLog implements CoordinatorLog {
    */
   appendFailed(requestId: number, error: Failure): void {
     const batch = this.#inFlight.get(requestId);
-    // An abandoned append has no batch. Its rejection says nothing about the log either.
+    // An error that concerns only one transaction leaves no doubt about what the log holds, so later appends may continue. That
+    // is also true if the append was abandoned, in which case `batch` is undefined.
     if ((batch === undefined || batch.transaction !== undefined) && transactionErrors.has(error.error)) {
       if (batch !== undefined) batch.rejection = failed(error);
       this.#reportRejections();
@@ -159,6 +166,7 @@ export class InternalLog implements CoordinatorLog {
     this.#ended(requestId);
   }
 
+  /** Reports the rejected appends that have no earlier append in flight, so that callers get their results in order. */
   #reportRejections(): void {
     for (const [requestId, batch] of this.#inFlight) {
       if (batch.rejection === undefined) return;
@@ -191,7 +199,7 @@ export class InternalLog implements CoordinatorLog {
     this.#failure ??= failure;
     const waiting = [...this.#inFlight.values(), ...this.#open];
     for (const [requestId, { rejection }] of this.#inFlight) if (rejection === undefined) this.#abandoned.add(requestId);
-    // The coordinator's state is void, and the next load reads these markers from the log.
+    // After a failure the coordinator must load its state again, and that load reads these markers from the log.
     if (this.#load === undefined) this.#markers = [];
     this.#inFlight.clear();
     this.#open = [];
@@ -222,8 +230,9 @@ export class InternalLog implements CoordinatorLog {
     }
     if (this.#abandoned.size > 0) return;
     const { logStart, highWatermark, logEnd } = extent;
-    // Whatever is in the log will be committed in this epoch: the records of earlier leaders, which may already have been
-    // acknowledged, and appends that timed out.
+    // The load waits until the high watermark reaches the log end, or it would miss records. Everything in the log will be
+    // committed in this leader epoch, including the records of earlier leaders, which may already have been acknowledged, and
+    // appends that timed out.
     if (highWatermark < logEnd) {
       this.#partition.awaitChange(() => this.#startReading());
       return;

@@ -1,3 +1,7 @@
+// An internal log (internal-log.ts) is a group or transaction coordinator's access to its partition of `__consumer_offsets` or
+// `__transaction_state`. The store is the shard's storage engine in Rust, and a handle is its number for a partition. A marker is
+// the control batch that commits or aborts a transaction.
+
 import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -41,6 +45,7 @@ export class InternalLogs {
     });
     const earlier = this.#logs.get(handle);
     earlier?.close();
+    // The earlier log's appends in flight may still be stored. The new log takes them over, so that its load waits for them.
     for (const [requestId, owner] of this.#appends) {
       if (owner !== earlier) continue;
       this.#appends.set(requestId, log);

@@ -12,7 +12,10 @@ const surveyIntervalMs = 1000;
  * anyway.
  */
 const busySizeMin = 4 << 20;
-/** The further surveys that it takes for the last records to be written, and for the log to count as quiet. */
+/**
+ * The timer runs for this many surveys after the last one that found `busySizeMin` bytes waiting. The index needs them to write
+ * its last records, and to see that the log has gone quiet.
+ */
 const settlingCount = 3;
 
 const unopened: KeyIndexStatus = { id: 0, size: 0, unindexedSize: 0 };
@@ -46,7 +49,11 @@ export class KeyIndexes {
     if (this.#open.delete(partition) || deletesFiles) this.#store.closeKeyIndex(partition.handle, deletesFiles);
   }
 
-  /** Returns the id of the index, or 0. A read opens the index without waiting for the metadata, which needs a controller. */
+  /**
+   * Opens the index if necessary, and lets it catch up. Returns its id, or 0 if there is none. A read by key calls this too, and
+   * so opens the index before the topic's setting says `on`. Changing the setting needs a controller, which the read must not
+   * wait for.
+   */
   update(partition: Partition): number {
     if (partition.keyIndex === 'off') return 0;
     const status = this.#store.updateKeyIndex(partition.handle, this.#clock.monotonicMs()) ?? unopened;

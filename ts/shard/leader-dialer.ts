@@ -106,7 +106,9 @@ export class LeaderDialer {
   }
 
   #adopt({ socket, welcome }: DialedConnection, { leader, leaderBrokerEpoch }: Attempts): string | undefined {
-    // Another run may have another number of shards. It cannot lead until this node has seen it register.
+    // The connection is used only if the other node is in the run that this node's metadata lists. After a restart it may have
+    // another number of shards, so the dialled shard may be the wrong one. It is dialled again once this node has seen it
+    // register.
     if (welcome.from.brokerEpoch === leaderBrokerEpoch) return this.#ports.adopt(socket, leader, leaderBrokerEpoch);
     socket.destroy();
     return `it runs with broker epoch ${welcome.from.brokerEpoch} and is registered with ${leaderBrokerEpoch}`;

@@ -1,3 +1,7 @@
+// Serves Kafka's DeleteRecords on a shard, the storage of one thread. The request comes from a gateway, which serves client
+// connections. The store is the shard's storage engine in Rust, and a partition with a `tier` also has segments in a bucket. The
+// low watermark is the offset below which every in-sync replica has deleted its records.
+
 import type { Clock } from '@millrace/common/clock';
 import type { LogStore, StoreFailure } from '../native/log.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';

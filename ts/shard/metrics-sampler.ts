@@ -62,7 +62,10 @@ export class MetricsSampler {
     this.#metrics.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
   }
 
-  /** A transaction is identified by its partition, producer and first offset. Its start time may come from a client's clock. */
+  /**
+   * Measures how long the same transaction has been the oldest open one. Its stored start time is not used, because that may come
+   * from a client's clock. The first four numbers identify it: partition, producer id, epoch and first offset.
+   */
   #sampleOldestTransaction(nowMs: number): void {
     const hasOpen = this.#usage.some(({ openTransactions }) => openTransactions > 0);
     const key = hasOpen ? this.#store.transactions.open(1).slice(0, 4).join() : '';
@@ -70,7 +73,7 @@ export class MetricsSampler {
     this.#metrics.oldestTransactionAge.set((nowMs - this.#oldestTransaction.sinceMs) / 1000);
   }
 
-  /** Returns their sizes by topic ID. */
+  /** Sets the gauges of the key indexes, and returns the indexes' sizes by topic ID. */
   #sampleKeyIndexes(): ReadonlyMap<string, number> {
     this.#keyIndexes.surveyIfDue();
     const indexes = [...this.#keyIndexes.statuses];

@@ -19,9 +19,9 @@ interface Operation {
 }
 
 /**
- * Queues partition operations, because the log runs only one at a time per partition. They run in request order. Retention
- * also moves log start offsets, so an operation that finds the partition busy is retried. The queues are bounded by the
- * request limits of gateways and assignments.
+ * Queues partition operations, because the store runs only one at a time per partition. They run in request order. Retention also
+ * moves log start offsets, so an operation that finds the partition busy is retried. The queues are bounded by the request limits
+ * of gateways and assignments.
  */
 export class Operations {
   readonly #store: LogStore;
@@ -75,8 +75,8 @@ export class Operations {
     queue?.shift();
     done(failure);
     if (queue === undefined || queue.length === 0) this.#queues.delete(handle);
-    // Defer the next operation to the next tick. This runs inside the log's tick, and an operation started now would need a
-    // further tick that nothing requests.
+    // Defer the next operation to the next tick. This runs inside the store's tick, its round of work, and an operation started
+    // now would need a further tick that nothing requests.
     else this.#due.set(handle, 0);
   }
 

@@ -30,7 +30,7 @@ export class Partition {
   leaderEpoch = -1;
   /** The log start offset as the store last reported it, for acknowledgements. */
   logStart = 0;
-  /** As of the cleaner's last survey. Undefined if the topic is not compacted. */
+  /** The progress of compaction, as of the log cleaner's last periodic check. Undefined if the topic is not compacted. */
   compaction: CompactionState | undefined;
   /** Undefined unless the topic has tiered storage, and again once the replica has left this shard. */
   tier: TieredLog | undefined;
@@ -40,7 +40,7 @@ export class Partition {
   readonly #watchers = new Map<ShardEnd, Notified>();
   #onChange: (() => void) | undefined;
   #generation = 0;
-  /** The store's count of swaps when `#generation` was fetched. */
+  /** How often compaction had swapped segments on this shard when `#generation` was fetched. It is stale once that changes. */
   #swapsCount = -1;
 
   constructor(store: Store, handle: number, { topicId, partition }: PartitionName) {
@@ -67,7 +67,10 @@ export class Partition {
     return this.#watchers;
   }
 
-  /** Adds a watcher. It may already be one, if its unwatch request found the ring full and was then no longer wanted. */
+  /**
+   * Adds a watcher. The gateway may already be one. If its request queue is full, it delays an unwatch request, and it drops that
+   * request if it wants to watch again meanwhile.
+   */
   watch(gateway: ShardEnd, offsets: Notified): void {
     this.#watchers.set(gateway, offsets);
     this.#countWatchers();

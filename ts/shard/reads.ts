@@ -73,7 +73,10 @@ export interface Range {
   /** Whether the gateway can send from files with zero-copy. */
   readonly allowFileRegion: boolean;
   readonly isCommitted: boolean;
-  /** Set for a response that has started, and needs the bytes that it began with. */
+  /**
+   * The generation of the log to read, if not the current one. The gateway sets it when it has sent part of a response to its
+   * client, and needs the same bytes again for the rest.
+   */
   readonly generation?: number | undefined;
 }
 
@@ -213,7 +216,8 @@ export class Reads {
   #replyWithFileRegion(read: Read, bounds: StoreBounds, slice: FileRegion): void {
     const { gateway, partition, requestId } = read;
     const { base, next, leaderEpoch } = slice;
-    // A reply with aborted transactions goes by message port, where the recall of its lease could overtake it.
+    // The batches are read again as a copy if they overlap aborted transactions. Such a reply goes by message port, while a
+    // recall goes through the reply ring. The gateway could then get the recall before it knows of the lease.
     if (abortedBelow(read.allowed, next) !== undefined) {
       this.#store.binding.releaseLease(slice.lease);
       this.#readBatches(read, this.#requestIds.next(), false);
@@ -318,7 +322,8 @@ export class Reads {
     const { offset = -1, timestamp = 0, leaderEpoch = 0 } = result.value ?? {};
     const isHidden = isCommitted && offset >= (this.#store.extent(handle)?.lastStable ?? 0);
     const local = [isHidden ? -1 : offset, timestamp, leaderEpoch];
-    // A match in tiered storage comes first. It is searched last, so that it covers what has left the disk meanwhile.
+    // Tiered storage has the older records, so a match there wins over the local one. It is searched after the local log, so that
+    // it covers any segment that was deleted from the disk during the local search.
     const remote = this.#remote.rangeOf(partition);
     if (remote === undefined) {
       gateway.respond(handle, requestId, local);

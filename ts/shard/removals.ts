@@ -1,3 +1,7 @@
+// Deletes partitions from a shard, the storage of one thread. The store, the shard's storage engine in Rust, does the work, and
+// its result arrives in `ended`. If a removal still has to be retried after 2 s, its caller is told that it is incomplete, and
+// the retries go on. A handle is the store's number for a partition.
+
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { LogStore, StoreFailure } from '../native/log.js';

@@ -1,3 +1,7 @@
+// A shard is the storage of one thread. It replicates over links: connections to single shards of other nodes, which the follower
+// opens. A role is the committed state of one partition, such as its leader and its replicas. A gateway is the part of a thread
+// that serves clients, and it uses the same links to forward their batches to a leader.
+
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { partitionIdKey } from '@millrace/protocol/ids';
@@ -54,9 +58,9 @@ const noticeTexts: Readonly<Record<ReplicationNotice['kind'], string>> = {
 export class Replication {
   readonly #ports: ReplicationPorts;
   readonly #dialer: LeaderDialer;
-  /** The partitions whose leader is not on their default shard. */
+  /** The partitions that the leader's node may have moved from their default shard to another. Rust must be told which. */
   readonly #movedLeaders = new Set<string>();
-  /** The partitions that are not paused on a full disk. */
+  /** The partitions that are exceptions to the default, which is to stop replicating while this node's disk is full. */
   readonly #neededWhenFull = new Set<string>();
   /** The links that this thread's gateway waits for, to forward batches on them. */
   readonly #wanted = new Set<PeerShard & { readonly onLinked: () => void }>();

@@ -51,7 +51,8 @@ export class Roles {
   apply({ nodeId, nodes, roles }: RoleUpdate): void {
     this.#nodeId = nodeId;
     this.#hasOtherNodes = nodes.length > 1;
-    // The nodes go first, so that a follower that was just fenced is not proposed again when its removal is applied.
+    // The active nodes are set before the roles. One update may both fence a follower and remove it from the ISR. If the store
+    // still took that node for active, it would propose adding it to the ISR again.
     this.#ports.store.setActiveNodes(nodes.filter(({ state }) => state === 'active'));
     for (const role of roles) {
       const key = partitionIdKey(role);
@@ -84,6 +85,7 @@ export class Roles {
     this.dropped(name);
     const key = partitionIdKey(name);
     const due = this.#removalsDue.get(key) ?? 0;
+    // If a role announced this removal, `apply` has already deleted the old role. Any role that is stored now is a newer one.
     if (due === 0) this.#roles.delete(key);
     if (due > 1) this.#removalsDue.set(key, due - 1);
     else this.#removalsDue.delete(key);
@@ -93,7 +95,10 @@ export class Roles {
     return this.#byName.get(partitionIdKey(name));
   }
 
-  /** Stops a follower from replicating, and withholds its roles until `resume` or its deletion. Returns false on a leader. */
+  /**
+   * Stops a follower from replicating, and withholds its roles until `resume` or its deletion. Returns false on a leader. Repair
+   * (repair.ts) uses it before it replaces a damaged replica.
+   */
   suspend(name: PartitionName): boolean {
     const partition = this.partitionOf(name);
     const role = this.#roles.get(partitionIdKey(name));
@@ -124,8 +129,9 @@ export class Roles {
     partition.isLeader = failure === undefined && role.leader === this.#nodeId;
     partition.leaderEpoch = role.leaderEpoch;
     if (partition.isLeader) partition.logStart = store.extent(partition.handle)?.logStart ?? 0;
-    // Watchers stay until their gateways unwatch, which they do when the view changes. A gateway whose view is ahead of this
-    // thread may already be watching for a later epoch in which this node leads again.
+    // A watcher is a gateway, the part of a thread that serves clients, which wants to be told of new records. Losing the
+    // leadership does not remove watchers: each gateway unwatches when its own copy of the metadata changes. That copy may be
+    // ahead of this thread, so a gateway may already be watching for a later epoch in which this node leads again.
     if (partition.isLeader && partition.watchers.size > 0) this.#ports.onLeading(partition);
     partition.changed();
   }

@@ -72,7 +72,7 @@ const consumerRequests: ReadonlySet<number> = new Set([
   requestKind.keyIndex,
 ]);
 
-/** Where the `followers` of a leader's extent have one follower's node ID and its durable end offset. */
+/** Indexes into the `followers` list of `store.extent`, which alternates each follower's node ID and its durable end offset. */
 const followerNodeIndex = (follower: number) => 2 * follower;
 const followerEndIndex = (follower: number) => 2 * follower + 1;
 
@@ -93,7 +93,7 @@ export interface ShardPorts {
   readonly onRoleRejected: (name: PartitionName, reason: string) => void;
   /** Called when reads or recovery have met damage. */
   readonly onSuspects?: ((suspects: readonly Suspect[]) => void) | undefined;
-  /** Schedules a tick for work that no doorbell signals. */
+  /** Schedules a tick for work that does not arrive through a ring, and so wakes nothing by itself. */
   readonly wake: () => void;
 }
 
@@ -311,6 +311,10 @@ export class Shard implements LogEvents {
     });
   }
 
+  /**
+   * The two steps around asking the coordinator whether a producer's transaction includes this partition (KIP-890). The first
+   * returns a guard, a number that identifies the check. The second fails if the transaction has ended since.
+   */
   #verify(gateway: ShardEnd, slot: RingSlot): void {
     const { target: handle, requestId } = slot;
     const { transactions } = this.#ports.store;
@@ -419,7 +423,10 @@ export class Shard implements LogEvents {
     return this.roles.hasOtherNodes ? withFailover(failure) : failure;
   }
 
-  /** In a cluster, a replica that is gone may have moved. If its topic was deleted instead, the client learns that next. */
+  /**
+   * In a cluster, a replica that is gone may have moved to another node, so the error is `not-leader`. That makes the client
+   * refresh its metadata, which also tells it if the topic was deleted instead.
+   */
   #missingPartition(): Failure {
     return { error: this.roles.hasOtherNodes ? 'not-leader' : 'unknown-partition' };
   }

@@ -115,7 +115,8 @@ pub fn scan_cost(batch: &[u8], size_max: u32, elements_max: u32) -> f64 {
     guarded(|| {
         let Ok(scanner) = RecordScanner::new(batch, (size_max as usize).min(DECOMPRESSED_SIZE_MAX)) else { return 0.0 };
         let mut scanner = scanner.with_elements_max(elements_max as usize);
-        // Recompression does not parse records, so it would decompress what follows a malformed one.
+        // After a malformed record, the rest is still decompressed and counted. The caller may recompress the batch, which does
+        // not parse records and so would do all that work.
         let result = scanner.validate().or_else(|error| match error {
             RecordError::Compression(_) | RecordError::TooManyElements => Err(error),
             _ => scanner.skip_rest(),

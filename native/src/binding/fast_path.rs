@@ -135,7 +135,8 @@ impl FastPathDriver {
         has_more || self.fast_path.borrow().has_js_events()
     }
 
-    /// Runs the fast path if frames were held for the responses that JavaScript just sent.
+    /// Runs the fast path if it has held requests back so that they would not overtake earlier ones in JavaScript, which has just
+    /// sent its responses.
     pub fn run_deferred(&self) -> bool {
         let has_deferred = self.fast_path.borrow().kafka.has_deferred() || self.fast_path.borrow().messages.has_deferred();
         has_deferred && self.run()
@@ -607,7 +608,8 @@ fn protocol_of(is_web_socket: bool) -> Protocol {
     if is_web_socket { Protocol::WebSocket } else { Protocol::Kafka }
 }
 
-/// `rings` are the shard's batch ring and its follower ring. `own` is this thread's number.
+/// `rings` are the shard's ring for produced batches, and then the ring in which it keeps its newest replicated batches. `own` is
+/// this thread's number.
 fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, String> {
     let ring = rings.first().ok_or("the shard has no ring")?;
     // SAFETY: JavaScript keeps the memory alive until the network layer and the store are released. All producers are native.

@@ -18,11 +18,12 @@ use napi::bindgen_prelude::Either;
 use napi_derive::napi;
 use std::collections::HashMap;
 
-/// The partitions that have left their default shard in this run. Recovery puts them all back.
+/// The partitions that have left their default shard (`shard_of`) since the node started. The next start puts them all back.
 #[derive(Default)]
 pub(super) struct MovedPartitions {
-    /// The shard that last adopted each partition. An entry stays after its partition is deleted, because a new replica must be
-    /// created by the shard that holds the deleted one's renamed directory (durability.md rule 10).
+    /// The shard that last adopted each partition. An entry stays after its partition is deleted. A deletion first only renames
+    /// the directory, which that shard removes later, so a new replica of the partition must be created by the same shard
+    /// (durability.md rule 10).
     owners: HashMap<PartitionId, u32>,
     released: HashMap<PartitionId, Box<Handover>>,
 }

@@ -61,8 +61,8 @@ impl ReplicationSlot {
         self.exchange(frames);
     }
 
-    /// Sends what serving the clients has led to. Sockets are not read twice, so a busy link cannot hold the thread. Returns true
-    /// if the fast path must run again.
+    /// Sends the frames that resulted from serving the clients, such as new batches for followers. It does not read the sockets
+    /// again, so a busy link cannot keep the caller's loop running. Returns true if the fast path must run again.
     pub fn run_after_clients(&self, store: &mut Store, now: Now, frames: &mut ForwardedFrames) -> bool {
         let must_send = !frames.to_send.is_empty() || self.with(|driver| driver.replicator.has_deferred_offsets()) == Some(true);
         if !must_send && !store.has_changed_replicas() && !store.has_events() {
@@ -93,7 +93,8 @@ impl ReplicationSlot {
         if driver.replicator.has_deferred_offsets() {
             return has_informed_store;
         }
-        // Only the timer's callback reaches the JavaScript that dials and logs.
+        // If JavaScript must dial or log (`needs_owner`), the timer fires at once. This function may be running under any
+        // wake-up, and only replication's own callbacks reach that JavaScript.
         let is_due = driver.replicator.needs_owner() || driver.replicator.sockets().has_pending_events();
         let due_ms = if is_due { Some(0) } else { driver.replicator.deadline_ms() };
         due_ms.into_iter().for_each(|due_ms| driver.arm_timer(due_ms, now));

@@ -617,7 +617,8 @@ impl BindingStore {
     }
 }
 
-/// The events of fast-path requests only get here after the fast path has closed.
+/// Drops the results of requests that Rust served without JavaScript (the fast path), which get here only after the fast path has
+/// closed. Also drops high watermark events for partitions that JavaScript does not watch.
 fn is_for_javascript(store: &Store, event: &Event) -> bool {
     match event {
         Event::Appended { ack, .. } => !is_fast_path(ack.request_id.0),

@@ -42,8 +42,9 @@ use std::sync::Arc;
 /// slice.write(0, &[1]);
 /// ```
 ///
-/// The type does not make access exclusive, because the kernel and JavaScript share the memory. Ring pins and
-/// leases keep bytes from being overwritten while they are in use (durability.md rules 7, 17 and 21).
+/// The type does not make access exclusive, because the kernel and JavaScript share the memory. Other rules keep bytes from being
+/// overwritten while they are in use: for example, a ring, which is a queue in shared memory, frees no slot that its consumer or
+/// a reader still holds (durability.md rules 7, 17 and 21).
 #[derive(Clone, Debug)]
 pub struct SharedSlice {
     /// The start of the memory that this slice was cut from. All bytes from there to the end of the slice are valid.

@@ -120,7 +120,8 @@ impl Net {
         for _ in (0..).take_while(|step| *step < STEPS_PER_TICK || started.is_some_and(|started| started.elapsed() < budget)) {
             let Some(number) = self.handshakes.pop_readable(&self.connections, self.listeners.limiter()) else { break };
             let connection = self.connections.get_mut(number).expect("closing a connection forgets its handshake");
-            // The client gave up while its hello was queued. Signing a reply would delay the next clients until they give up too.
+            // The client closed its side while its TLS ClientHello waited behind others. Answering costs a signature, which would
+            // delay the next clients until they give up too.
             if connection.input.has_ended && self.handshakes.starts_late(number) {
                 self.finish(number, CloseReason::PeerClosed);
                 continue;

@@ -22,10 +22,12 @@ impl Net {
         let Some(connection) = self.connections.get_mut(number) else { return };
         if matches!(connection.phase, Phase::Open | Phase::Draining) {
             connection.phase = Phase::Closing(CloseReason::Requested);
+            // A peer can delay the close. Meanwhile the connection counts against the limit for connections that have not logged
+            // in, where newer ones can evict it, and does not take the place of a client.
             if self.env.settings.framing == Framing::WebSocket {
                 self.listeners.count_as_pending(connection, self.env.now_ms);
             }
-            // Chunks that JavaScript still holds will not be sent. Only output already buffered here will.
+            // Output that JavaScript has kept back because the socket was full will not be sent. Only what is buffered here will.
             connection.output.is_blocked = false;
             connection.output.has_unflushed = false;
             self.receiver.stop_input(connection);
@@ -102,6 +104,7 @@ impl Net {
         let partial = self.receiver.partial_of(&self.env, self.connections.live(number));
         self.sockets.close(self.connections.live(number).socket);
         self.forget(number);
+        // The caller has never been told of a connection whose TLS handshake is unfinished, so it gets no event for one.
         if !self.handshakes.remove(number) {
             self.env.events.push_back(NetEvent::Closed { connection: number, reason, partial });
         }
@@ -153,7 +156,8 @@ impl Net {
     }
 
     /// How long the connection may take to complete its frame while others wait for memory. The limit grows with the bytes
-    /// received. It is the full `slow_frame_ms` if the delay is this node's, because the connection is muted or has unread input.
+    /// received. It is the full `slow_frame_ms` if the delay is this node's, because it has stopped reading to throttle the
+    /// client (muted) or has input left to read.
     fn frame_ms_max(&self, connection: &Connection) -> u64 {
         if connection.input.is_muted || connection.input.is_readable {
             return self.env.settings.slow_frame_ms;

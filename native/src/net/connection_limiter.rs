@@ -11,8 +11,9 @@
 //!   1/8   pending logins on the Kafka port (login.rs)
 //! ```
 //!
-//! The connections of one address count together, whatever their protocol. An admin listener has a limiter of its own, so that
-//! it stays reachable when the other listeners are full.
+//! The connections of one address count together, whatever their protocol. An admin listener has a limiter of its own, so that it
+//! stays reachable when the other listeners are full. The *gateway* is the port for WebSocket and HTTP clients, and a *pending
+//! login* is a connection that has not logged in yet.
 
 use super::connections::COUNT_MAX;
 use super::event::RejectReason;
@@ -28,7 +29,7 @@ const ADMIN_SOCKETS_MAX: usize = 2048;
 /// The most connections without a login that count against the limit of their address, on a node that requires one. The pools
 /// bound the rest. Otherwise one host behind a NAT could lock out all others, without having any credentials.
 const COUNTED_WITHOUT_LOGIN_MAX: usize = 256;
-/// The weight of a trusted proxy, and the highest of any address.
+/// The weight of a trusted proxy, and the highest of any address. See `ConnectionLimiter::weights`.
 pub(super) const WEIGHT_MAX: usize = 256;
 
 /// Decides how much of `count_max` a new client must leave free: 5 % for a visitor (the holder of a limited token, typically a

@@ -1,5 +1,9 @@
 //! Per-connection state, and the table of connections by number. The upper bits of a number hold a generation that changes
 //! whenever its slot is reused, so a stale number never refers to a different connection.
+//!
+//! A *frame* is one Kafka request or WebSocket frame. After it is delivered to the caller, it is *released* when its memory is no
+//! longer needed, and *completed* when its response has been sent. A *flush* writes the caller's *chunks* of output to the
+//! sockets. A *file region* is a chunk that is sent from a segment file with sendfile.
 
 use super::event::{CloseReason, ConnectionNumber};
 use super::frame::{FrameScan, FrameSize, Framing};
@@ -42,7 +46,7 @@ pub enum MemoryWait {
     Buffer,
     /// Memory is short, and the connection gets no further buffer until its earlier frames have been released.
     OwnFrames,
-    /// Waiting for JavaScript to grant or reject an oversize buffer.
+    /// The frame is too large for the pool of receive buffers. Waiting for JavaScript to provide a buffer or to refuse.
     Oversize { oversize_id: u64, size: usize },
 }
 
@@ -69,7 +73,7 @@ pub enum Counted {
         ticket: u64,
     },
     Client,
-    /// JavaScript counts it among the HTTP connections, or it is about to enter a pool.
+    /// JavaScript counts it among the HTTP connections, or it is about to be counted as one of the above.
     Elsewhere,
 }
 
@@ -107,7 +111,7 @@ pub struct Input {
     /// No input is read or delivered (`Net::set_muted`).
     pub is_muted: bool,
     pub partial_since_ms: Option<u64>,
-    /// `round_size` is the number of bytes received in round number `round`.
+    /// Connections receive in rounds, with a byte quota for each. `round_size` is the bytes received in round number `round`.
     pub round: u64,
     pub round_size: usize,
 }

@@ -75,6 +75,7 @@ pub enum CloseReason {
     OversizeRejected,
     /// Closed on request, either gracefully or by an abort.
     Requested,
+    /// Closed by `drain`, which stops reading and closes each connection once its frames are completed.
     Drained,
 }
 

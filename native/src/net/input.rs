@@ -104,8 +104,8 @@ impl Receiver {
         Next::Wait
     }
 
-    /// A muted connection keeps its buffer only for undelivered bytes. It then counts as a slow sender, and is closed if other
-    /// connections wait for that memory.
+    /// A muted connection is one that is not read, to throttle its client. It keeps its buffer only for undelivered bytes. It
+    /// then counts as a slow sender, and is closed if other connections wait for that memory.
     fn park_muted(&mut self, env: &Environment, connection: &mut Connection) {
         if connection.input.cursor.is_some_and(|cursor| !cursor.is_empty()) {
             connection.input.partial_since_ms.get_or_insert(env.now_ms);
@@ -339,9 +339,9 @@ impl Receiver {
         Receive { socket, target, result: Err(IoError::WOULD_BLOCK) }
     }
 
-    /// The buffer position up to which to receive. The receive for a large frame stops at its last byte, because following
-    /// bytes would have to be copied. In the reserve and in oversize buffers every receive does, because they hold a single
-    /// frame.
+    /// The buffer position up to which to receive. The receive for a large frame stops at its last byte, because following bytes
+    /// would have to be copied. In an oversize buffer and in the pool's reserve, its buffer of last resort, every receive stops
+    /// there, because those hold a single frame.
     fn limit(&mut self, env: &Environment, connection: &mut Connection, cursor: RecvCursor) -> usize {
         let is_main = matches!(self.pool.kind(cursor.buffer_id), Kind::Main { .. });
         if is_main && cursor.is_empty() {

@@ -165,7 +165,8 @@ impl Listeners {
         &self.limiter
     }
 
-    /// Counts a new connection's socket and address. A full node still accepts on the gateway, for HTTP.
+    /// Counts a new connection's socket and address. A node with no room for clients rejects Kafka connections here. It still
+    /// accepts on the WebSocket port, because that also serves plain HTTP, which has its own limit.
     pub fn acquire_slot(&self, listener: u32, peer: SocketAddr) -> Result<(), RejectReason> {
         let limiter = self.limiter_of(listener);
         if self.framing == Framing::Kafka && !limiter.has_room(ClientKind::Kafka) {

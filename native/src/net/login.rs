@@ -7,9 +7,10 @@
 //! in. So half of an address's places stay with its first connections for `GRACE_MS`, and only the other half go to its newest.
 //!
 //! A connection keeps its receive buffer while the buffer has undelivered bytes, so a few hundred connections that each send one
-//! byte would take the whole pool from authenticated clients. Those that have not logged in may keep a quarter of it. Beyond
-//! that, the oldest such connection of the address that has the most is closed. A connection that has not sent its HTTP request
-//! head counts among them even if its listener requires no login. The incomplete frames of visitors may keep another quarter.
+//! byte would take the whole pool of receive memory from authenticated clients. Those that have not logged in may keep a quarter
+//! of it. Beyond that, the oldest such connection of the address that has the most is closed. A connection that has not sent its
+//! HTTP request head counts among them even if its listener requires no login. The incomplete frames of visitors, which are
+//! clients with a limited token, may keep another quarter. A connection that keeps a buffer in either way is a *holder*.
 
 use super::connection_limiter::{ConnectionLimiter, prefix_of};
 use super::connections::{Connection, Connections};
@@ -24,7 +25,8 @@ const HOLDERS_MAX: usize = 256;
 /// Longer than a login takes when the node or the client is overloaded. Otherwise none would finish.
 pub(super) const GRACE_MS: u64 = 20_000;
 
-/// One pool of pending logins. WebSockets and HTTP connections that are closing return to it, because their peers can delay that.
+/// The pending logins that share one limit. WebSockets and HTTP connections that are closing return to it, because their peers
+/// can delay that.
 #[derive(Default)]
 pub(super) struct PendingLogins {
     /// Each connection and the time at which it was added, by ticket. Tickets ascend.
@@ -44,7 +46,8 @@ impl PendingLogins {
         self.entries.remove(&ticket);
     }
 
-    /// The connections to close if there are more than `count_max`. This sorts the pool, so it frees a 32nd of it at once.
+    /// The connections to close if there are more than `count_max`. Choosing them needs a sort of all entries, so it goes a 32nd
+    /// below `count_max`, and the next few connections need no sort.
     pub fn surplus(
         &self,
         count_max: usize,
@@ -62,7 +65,9 @@ impl PendingLogins {
         for (index, connection) in young.iter().enumerate() {
             by_address.entry(prefix_of(connection.client, 64)).or_default().push(index);
         }
-        // The second rank applies the same rule to a storm in which every address has one connection.
+        // Within an address, the newest and the oldest connections are kept first, and those in the middle are closed. Ties are
+        // broken by the same order over all addresses, which matters if each address has only one connection. Connections that
+        // are older than `GRACE_MS` rank last.
         let mut ranked = Vec::new();
         for own in by_address.values() {
             ranked.extend(

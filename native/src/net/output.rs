@@ -11,8 +11,9 @@
 //! goes back to the caller too. If a region cannot be sent without waiting for the disk, the caller must immediately read it
 //! another way.
 //!
-//! File regions are old data. While the thread has live traffic, a connection sends only one turn's share of them in a flush.
-//! Its socket then counts as full until the next poll, so the event loop serves everything else first (decision 0044).
+//! File regions are ranges of segment files, so they go to consumers that are catching up. So that they do not delay the thread's
+//! other clients, a connection sends at most `file_size_per_turn` bytes of them in one flush, which is its *turn*. Its socket
+//! then counts as full until the next poll, so the event loop serves everything else first (decision 0044).
 
 use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
@@ -186,6 +187,7 @@ impl Flusher {
             self.send_gathered(sockets, env, chunks);
         }
         for entry in &mut self.entries {
+            // The socket is not really full, so no writable event would come. Watching it again makes the next poll report it.
             if entry.state == SocketState::TurnEnded {
                 entry.state = sockets.watch(entry.socket, entry.number).map_or_else(SocketState::Failed, |()| SocketState::Full);
             }

@@ -4,6 +4,10 @@
 //!
 //! Sending resumes without JavaScript when a socket becomes writable: first the unsent buffer, then the send queue. A caller of
 //! `flush` or `send_unbuffered` that still holds chunks gets `Writable` once the unsent buffer is empty.
+//!
+//! Output arrives in *chunks*. An *owned* chunk is small and may be copied whole. A *borrowed* one is valid only during the call,
+//! and a *file region* is a range of a segment file that is sent with sendfile. A connection's *unsent buffer* holds copies of
+//! bytes. Its *send queue* holds everything from the first unsent file region on.
 
 use super::Environment;
 use super::connections::Connection;

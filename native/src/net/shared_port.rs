@@ -71,6 +71,7 @@ impl SharedPort {
         let mut threads = lock(&self.threads);
         let (before, from_own) = threads.split_at_mut(self.own);
         let responsive = from_own.iter_mut().chain(before).flatten().enumerate().filter(|(_, each)| each.is_responsive());
+        // The list starts with this thread, so index 0 means that it keeps the connection, as it does in a tie.
         let Some((1.., other)) = responsive.min_by_key(|(_, each)| each.served_count + each.passed.len()) else {
             return Ok(Some((socket, peer)));
         };

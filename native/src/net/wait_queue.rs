@@ -3,6 +3,8 @@
 //! The head of the queue is served from the main pool or, if that has no space for it, from the reserve, so every waiter
 //! eventually gets memory. Requests for small buffers may overtake it, because part of the pool is kept for them. Larger ones
 //! may not.
+//!
+//! The *reserve* is one buffer of the largest size, which the pool (`pool.rs`) sets aside for the head of this queue.
 
 use super::pool::{Pool, RecvBufferId};
 use std::collections::VecDeque;

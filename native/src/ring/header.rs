@@ -10,6 +10,11 @@
 //! | lease | reader: store lease, read floor | owner: store floor, read leases | memory is reused while being read |
 //! | doorbell | producer: store tail, read sleeping | consumer: store sleeping, read tail | consumer misses a published slot |
 //! | space | producer: store wanted_head, read head | consumer: store head, read wanted_head | producer waits forever |
+//!
+//! A ring is a queue in shared memory. The *producer* publishes slots by advancing the *tail*. The *consumer*, also called the
+//! *owner*, raises the *floor* past the slots that it no longer needs. A *reader* is another thread that uses slots in place, and
+//! its *lease* is the oldest position that it needs. A *reclaim* moves the *head* up to the floor or the oldest lease, whichever
+//! is lower, and the producer may overwrite what is below the head. A *doorbell* is an eventfd that wakes a thread.
 
 use super::layout::{LEASE_NONE, THREADS_MAX};
 use super::sync::{AtomicU32, AtomicU64, Ordering};
@@ -79,7 +84,7 @@ pub struct Header {
     floor: FloorWord,
     read: ReadWord,
     supervisor: SupervisorWords,
-    /// Only native code uses it, and all threads are in one process.
+    /// The producers' lock. A Rust mutex works here, because only native code uses it and all threads are in one process.
     claims: Mutex<Claims>,
     leases: LeaseWords,
 }
@@ -107,7 +112,8 @@ pub struct Reclaimed {
 }
 
 impl Header {
-    /// Creates the header of an empty ring, whose cache counts as full from the start.
+    /// Creates the header of an empty ring. The tail starts `cache_size` bytes after the head. That part of the capacity is for
+    /// keeping old slots for readers, so producers must not get it even while there are none.
     #[must_use]
     pub fn new(identity: Identity, head: u64) -> Self {
         let start = head + identity.cache_size;

@@ -5,6 +5,9 @@
 //!
 //! Each model runs once with all fences and again with one side's fence removed. The second run must fail, which shows that
 //! the model can detect the bug.
+//!
+//! The terms are those of header.rs. A producer publishes slots, and the consumer (the owner) frees them by raising the floor.
+//! The head follows the floor unless a reader's lease holds it back, and the producer may overwrite what is below the head.
 
 use super::header::{Header, Identity};
 use super::layout::{FORMAT, MAGIC};

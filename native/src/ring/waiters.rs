@@ -53,7 +53,8 @@ impl Waiters {
         let waiter = &mut self.queue[index];
         waiter.blocked_size = Some(waiter.blocked_size.unwrap_or(u32::MAX).min(size as u32));
         if waiter.reserved < 2 * size {
-            // Raising the reservation in place would let a busy producer stay first for ever.
+            // The producer gets a larger reservation, but moves to the back of the queue. If it kept its place, a busy producer
+            // could stay first for ever.
             waiter.reserved = reserved_min.max(2 * size);
             self.queue[index..self.count].rotate_left(1);
         }

@@ -8,6 +8,10 @@
 //!
 //! The consumer reads up to the tail without the lock. An open claim delays all later slots, so it never outlasts a native call.
 //! The producer that moves the tail must wake the consumer, even if it has only aborted its own claim.
+//!
+//! A ring is a queue in shared memory, and its consumer is the thread of a *shard*, which stores partitions. The consumer frees
+//! space by advancing the *head*. A producer that finds the ring full joins a queue (`waiters.rs`), and space is reserved for it
+//! ahead of later producers. Its *doorbell*, an eventfd, wakes it when its claim fits.
 
 use super::header::Header;
 use super::layout::{
@@ -48,9 +52,11 @@ impl Claims {
         (self.end(memory) + needed).saturating_sub(memory.capacity())
     }
 
-    /// Tells the consumer which head the first blocked producer needs. Returns true if that is news to it.
+    /// Tells the consumer which head the first blocked producer needs. Returns true if a producer is blocked and that head has
+    /// changed.
     fn announce_wait(&self, memory: &RingMemory) -> bool {
         let first = self.waiters.first_blocked();
+        // At least 1, because 0 means that no producer is waiting.
         let wanted_head = first.map_or(0, |(producer, size)| self.needed_head(memory, producer, size).max(1));
         let before = memory.header().wanted_head();
         memory.header().wait_for_head(wanted_head, full_fence);
@@ -86,7 +92,8 @@ impl Claims {
 #[derive(Clone)]
 pub struct RingWriter {
     memory: RingMemory,
-    /// The thread's number. Its fast path and its JavaScript each have a writer with this number.
+    /// The thread's number. The thread has two writers with this number: one for the requests that Rust serves, and one for
+    /// JavaScript.
     producer: usize,
     consumer: Option<Arc<Doorbell>>,
 }

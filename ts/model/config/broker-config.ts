@@ -133,7 +133,7 @@ export const brokerSettings = {
   shards: {
     kind: 'count',
     min: 1,
-    // A ring has lease words for at most this many readers (ring/layout.ts).
+    // The shared-memory queues between threads have room for at most this many readers (ts/rpc/ring/layout.ts).
     max: 64,
     help: 'Number of data threads. Defaults to the usable cores minus one, as a multiple of the drives, and to at most one for each 64MiB of --memory.',
   },

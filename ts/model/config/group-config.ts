@@ -219,7 +219,10 @@ export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfi
     sharePartitionMaxRecordLocks: number('share.partition.max.record.locks'),
     shareRenewAcknowledgeEnable: textOf(configs, 'share.renew.acknowledge.enable') === 'true',
     shareIsolationLevel: textOf(configs, 'share.isolation.level') as Isolation,
-    /** Applies instead while a partition has an SDK worker. It differs only in its default. */
+    /**
+     * Replaces `shareIsolationLevel` while a partition has an SDK worker, a member that uses Millrace's own client. It differs
+     * only in its default.
+     */
     workerIsolationLevel: (configs['share.isolation.level'] === 'read_uncommitted'
       ? 'read_uncommitted'
       : 'read_committed') as Isolation,

@@ -158,8 +158,9 @@ export function describeNodeSettings(nodeId: number, local: LocalSettings, clust
 }
 
 /**
- * The defaults that depend on the size of the cluster. Health checks compare them with the number of brokers, and fail on
- * null. No partition needs more in-sync replicas than it has replicas, so the default minimum is reported with that limit.
+ * The defaults that depend on the size of the cluster. Kafka clients' health checks compare them with the number of brokers and
+ * fail on null, so each gets a number. No partition needs more in-sync replicas than it has replicas, so the default minimum is
+ * reported with that limit.
  */
 function derivedDefaults(settings: readonly NodeSetting[], cluster: Cluster): Readonly<Record<string, string>> {
   const automatic = automaticReplicationFactor(cluster.nodes);
@@ -182,8 +183,9 @@ function derivedDefaults(settings: readonly NodeSetting[], cluster: Cluster): Re
 }
 
 /**
- * A setting in the finest unit shows the value in effect, whichever unit was configured. A setting in a coarser unit shows a
- * value that was given in that unit. Otherwise, as in Kafka, minutes are null and hours are not: they are rounded up.
+ * Some defaults exist in several units, such as `log.retention.ms`, `.minutes` and `.hours`. The finest unit always shows the
+ * value in effect. A coarser one shows its own value if it was given. Otherwise, as in Kafka, minutes are null and hours are
+ * rounded up: with only `log.retention.ms=5400000`, `.minutes` is null and `.hours` is 2.
  */
 function describeTopicDefault(
   name: string,

@@ -16,8 +16,9 @@ export function defaultMemory(availableSize: number, threadsCount: number): numb
 }
 
 /**
- * Leaves one core for the cluster thread and kernel workers. Several drives all get the same number of shards instead, because
- * a drive with more shards would fill sooner.
+ * Leaves one core for the cluster thread and kernel workers. With several drives no core is set aside, and the count is rounded
+ * down to a multiple of the drives, because a drive with more shards would fill sooner. So 8 cores give 7 shards on one drive, 8
+ * on two, and 6 on three.
  */
 export function defaultShards(coresCount: number, memory = Infinity, drivesCount = 1): number {
   const limit = Math.min(

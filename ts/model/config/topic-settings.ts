@@ -55,7 +55,8 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
   const ttlMs = isTiered(configs) ? undefined : keyTtlMsOf(configs);
   const retentionMs = deletes || ttlMs !== undefined ? number('retention.ms') : -1;
   return {
-    // Only the journal can tell an imported gap from lost batches (durability.md rule 40).
+    // A read-only topic always uses fsync. It is filled by imports, which keep their offsets and so may leave gaps. After a
+    // crash, only the write-ahead journal can tell such a gap from lost batches (durability.md rule 40).
     durability: text('flush.messages') === '1' || text('read.only') === 'true' ? 'fsync' : 'buffered',
     batchSizeMax: number('max.message.bytes'),
     segmentSizeMax: number('segment.bytes'),
@@ -63,7 +64,8 @@ export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): Comp
     indexInterval: number('index.interval.bytes'),
     isLogAppendTime: text('message.timestamp.type') === 'LogAppendTime',
     validatesRecords: text('record.validation') === 'full',
-    // Compaction never removes an expired key's last record. No record is deleted for its age before it has expired.
+    // If keys expire (`key.ttl.ms`), retention applies even without the delete policy, because compaction never removes an
+    // expired key's last record. It is at least the TTL, so that no record is deleted for its age before it has expired.
     retentionMs: retentionMs < 0 ? -1 : Math.max(retentionMs, ttlMs ?? 0),
     retentionSize: deletes ? number('retention.bytes') : -1,
   };
@@ -78,7 +80,10 @@ export interface CompactionSettings {
   readonly fileDeleteDelayMs: number;
 }
 
-/** Undefined if the topic's cleanup policy does not include `compact`. A changed default does not compact a tiered topic. */
+/**
+ * Undefined if the topic's cleanup policy does not include `compact`. Also undefined for a tiered topic, which could otherwise
+ * inherit `compact` when the cluster's default changes.
+ */
 export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): CompactionSettings | undefined {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
   if (!listOf(text('cleanup.policy')).includes('compact') || isTiered(configs)) return undefined;
@@ -132,6 +137,7 @@ export function tieringOf(configs: TopicConfigs, defaults: TopicDefaults): Tieri
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
   const deletes = listOf(text('cleanup.policy')).includes('delete');
   const total = (key: TopicConfigKey) => (deletes ? numberOf(text(key)) : -1);
+  // As in Kafka, a local retention of -2 means the same as the total retention.
   const local = (key: 'retention.ms' | 'retention.bytes') => numberOf(text(text(`local.${key}`) === '-2' ? key : `local.${key}`));
   return {
     retention: { ms: total('retention.ms'), size: total('retention.bytes') },
@@ -150,7 +156,10 @@ export function areSameSettings(a: CompleteSettings, b: CompleteSettings): boole
   return (Object.keys(logDefaults) as (keyof CompleteSettings)[]).every((key) => a[key] === b[key]);
 }
 
-/** Whether the topic is the read-only copy that a link mirror keeps of another cluster's topic. A promotion ends that. */
+/**
+ * Whether the topic is a read-only copy of another cluster's topic, with the same offsets, kept by a mirror in `link` mode. It
+ * stops being one when an operator promotes it, which makes it writable.
+ */
 export const isMirror = (configs: TopicConfigs) => configs['mirror.link'] === 'true' && configs['read.only'] === 'true';
 
 const dataConfigs: readonly TopicConfigKey[] = [
@@ -169,8 +178,9 @@ const dataConfigs: readonly TopicConfigKey[] = [
 
 /**
  * The configs that a mirror takes from its source: those that describe the data. Durability, replication, throttles and tiering
- * belong to each cluster. A link imports the source's batches unchanged, and takes more configs. An aggregate produces the old
- * records again, and those further configs would reject or change them.
+ * belong to each cluster. A mirror in `link` mode imports the source's batches unchanged, and takes more configs. One in
+ * `aggregate` mode writes the records as an ordinary producer, so those further configs would reject or change them: a limit on
+ * timestamp age, for example, would reject old records.
  */
 export const copiedConfigs: Readonly<Record<MirrorMode, readonly TopicConfigKey[]>> = {
   aggregate: dataConfigs,

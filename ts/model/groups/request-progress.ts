@@ -33,8 +33,11 @@ export interface CommitProgressRequest {
 
 export interface StoredProgress {
   readonly next?: NextRequest | undefined;
+  /** Unfinished requests that no server runs. The partition's owner must run them. */
   readonly abandoned: readonly number[];
+  /** How many requests other servers run. The owner keeps asking until there are none. */
   readonly elsewhereCount: number;
+  /** The requests that were reported as running, but that another server has taken over or finished. */
   readonly lost: readonly number[];
 }
 

@@ -30,7 +30,10 @@ export interface Acknowledgement {
   readonly error?: string | undefined;
   /** The application has not seen the released records, so this delivery does not count. */
   readonly isUnprocessed?: boolean | undefined;
-  /** Set by SDK workers, so that a new leader can give them their locks back. See `InFlightWindow.reclaim`. */
+  /**
+   * Set by SDK workers. A new leader does not know which member held which records, and uses this to give them their locks back
+   * (`InFlightWindow.reclaim`).
+   */
   readonly deliveryCount?: number | undefined;
   /** An earlier attempt may have been applied. Records that already have this outcome are then no error. */
   readonly isResent?: boolean | undefined;

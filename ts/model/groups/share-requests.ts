@@ -1,5 +1,9 @@
 // The durable state of share groups (KIP-932), and the requests to a group coordinator that read and change it. Every type here
 // is plain JSON.
+//
+// A partition's leader delivers its records, and stores their state at the coordinator. A record is postponed while the delay
+// with which it was released lasts. A dead letter is a record in another topic that reports a failed one. An SDK worker is a
+// member that uses Millrace's own client.
 
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
@@ -41,7 +45,10 @@ export interface ShareState {
   readonly reclaimMs?: number | undefined;
 }
 
-/** Postponed records that are stored apart from the partition's state, so that writing that does not repeat them. */
+/**
+ * Postponed records that the leader has parked: moved out of the partition's `ShareState` into a page of their own. The state is
+ * written often, and would otherwise repeat them every time.
+ */
 export interface ParkedPage {
   /** From 1. */
   readonly id: number;

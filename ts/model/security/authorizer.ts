@@ -19,7 +19,7 @@ export interface TopicView {
 export interface Authorizer {
   /** False if security is off. Every action is then allowed. */
   readonly isEnforced: boolean;
-  /** Leaves no trace. Use it to filter listings, where a denial is not an event. */
+  /** Unlike `check`, it neither counts nor audits a denial. Use it to filter listings, where a denial is not an event. */
   allows(principal: Principal, action: Action): boolean;
   /** The entries of the principal's scope that count for an action. */
   scopeFor(principal: Principal, action: Action): Principal['scope'];

@@ -21,7 +21,7 @@ import type { SecurityTables } from './tables.js';
 export interface User {
   /**
    * Chosen at random whenever the credentials change. Logins and tokens carry it, so they end when the password changes or the
-   * user is deleted. Visitors' tokens depend on `firstId` instead.
+   * user is deleted. The limited tokens that a user issues for visitors, such as web pages, depend on `firstId` instead.
    */
   readonly id: string;
   /** The user's first `id`. Unlike `id`, it stays the same when the password changes. Absent while the two are equal. */
@@ -40,7 +40,7 @@ export type UserChange = { readonly name: string } & (
       /** `create` needs a new user and `replace` an existing one. `merge` takes either, and keeps its other credentials. */
       readonly kind: 'create' | 'replace' | 'merge';
       readonly credentials: ScramCredentials;
-      /** Set by a restore, so that the user stays the author of its repeating jobs. */
+      /** Set when a backup is restored. Repeating jobs name their author by this ID, so the user must keep it. */
       readonly firstId?: string | undefined;
     }
   | {

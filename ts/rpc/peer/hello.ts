@@ -59,7 +59,7 @@ const hello = object({
   /** The node that the dialer expects at this address, or `noNode` for any. */
   to: count,
   plane,
-  /** Further data for the plane's owner, which validates it. */
+  /** Further data for the code that serves this kind of connection, which validates it. */
   details: anything,
 });
 export type Hello = TypeOf<typeof hello>;
@@ -73,7 +73,9 @@ const rejection = object({
   /** A stable name, such as `wrong-cluster`. */
   rejected: text,
   message: text,
-  /** With `recovered`, the cluster that the dialer should join. */
+  /**
+   * Set if `rejected` is `recovered`: the survivors of a lost quorum have formed this new cluster, and the dialer should join it.
+   */
   clusterId: optional(text),
 });
 export type Rejection = TypeOf<typeof rejection>;
@@ -81,7 +83,10 @@ export const isRejection = (value: unknown) => matches(rejection, value);
 
 export const handshakeSchemas = { hello, welcome, rejection };
 
-/** A connection between two owners. The receiver must attach it, discard it or give it to native code (transport.ts). */
+/**
+ * A connection that one owner, such as a thread, has given up and the next has not taken yet. The receiver must attach it,
+ * discard it or give it to native code (transport.ts).
+ */
 export interface DetachedConnection {
   readonly descriptor: number;
   /** The ID of its TLS session, if it has one. */

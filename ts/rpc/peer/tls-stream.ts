@@ -27,8 +27,9 @@ export function nodeCertificateError(certificate: X509Certificate, name: string)
 export class PeerTlsError extends Error {}
 
 /**
- * The plaintext of a mutual TLS connection between nodes. No byte passes in either direction until the other end has proved
- * that it is a node. The session is native, because one of node:tls could not move to another thread with its descriptor.
+ * The plaintext of a mutual TLS connection between nodes. No byte passes in either direction until the other end has proved that
+ * it is a node. The TLS session is in Rust, because the connection may move to another thread, and a session of node:tls could
+ * not move with it.
  */
 export class TlsStream extends Duplex {
   readonly #socket: Socket;
@@ -132,7 +133,8 @@ export class TlsStream extends Duplex {
       this.#fail(problem);
       return;
     }
-    // The socket calls back in a later tick even if the kernel took everything at once, and `detach` cannot wait for that.
+    // The socket calls back in a later tick even if the kernel took everything at once, and until then `detach` would fail
+    // because of buffered bytes. So in that case the write is completed here, without waiting for the callback.
     let isPending = false;
     this.#sendRecords(() => isPending && done());
     isPending = this.#socket.writableLength > 0;

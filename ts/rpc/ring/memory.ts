@@ -16,7 +16,10 @@ export interface RingShape {
   readonly capacity: number;
   /** The part of the capacity that only keeps old batches for readers. A ring that TypeScript writes has none. */
   readonly cacheSize?: number;
-  /** Number of reader threads that serve bytes from this ring in place, each under its own lease. */
+  /**
+   * Number of reader threads that serve bytes from this ring in place, each under its own lease. A lease keeps the bytes that its
+   * thread is reading from being overwritten.
+   */
   readonly leaseCount?: number;
   /** The initial position: 0, except in tests. */
   readonly start?: bigint;

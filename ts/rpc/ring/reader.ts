@@ -17,8 +17,9 @@ export interface RingSlot {
 }
 
 /**
- * The consumer side of a ring that JavaScript reads, used for replies. Such a ring has no leases, so slots can be freed as
- * soon as they are read. Rings with leases are consumed by the native counterpart, native/src/ring/reader.rs.
+ * The consumer side of a ring that JavaScript reads, used for replies. Such a ring has no leases, by which other threads keep
+ * reading slots in place, so slots can be freed as soon as they are read. Rings with leases are consumed by the native
+ * counterpart, native/src/ring/reader.rs.
  *
  * Used by a single thread.
  */
@@ -47,7 +48,10 @@ export class RingReader {
     this.awake();
   }
 
-  /** Returns the next published slot, skipping holes and padding. The next call reuses the returned object. */
+  /**
+   * Returns the next published slot, skipping aborted slots and the padding at the end of the data area. The next call reuses the
+   * returned object.
+   */
   next(): RingSlot | undefined {
     const { slots } = this.#views;
     while (this.#hasMore()) {

@@ -45,6 +45,7 @@ export class SharedTable {
   keyOf(text: string): TableKey {
     const hex = hash('sha256', this.#seed + text);
     const set = Number.parseInt(hex.slice(0, 7), 16) % this.#locks.length;
+    // A fingerprint is never 0, which marks an empty slot.
     return { set, fingerprint: 1 + Number.parseInt(hex.slice(7, 19), 16) };
   }
 

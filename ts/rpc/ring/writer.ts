@@ -102,7 +102,8 @@ export class RingWriter {
     if (size > this.#free || this.#wantedHead !== 0n) this.#refresh();
     if (size > this.#free) this.#requestSpace(size);
     if (size <= this.#free) return true;
-    // A lease that blocked the last reclaim may have been released, and only the consumer can check.
+    // The consumer cannot free slots that another thread is still reading in place. That thread may have finished since, and only
+    // the consumer can check, so it is woken.
     this.#ringIfAsleep();
     return false;
   }

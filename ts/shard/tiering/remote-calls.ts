@@ -17,7 +17,10 @@ const deletionTimedOut: Failure = {
   message: 'the new log start could not be recorded in __remote_segments in time; repeat the request',
 };
 
-/** A waiting call occupies space on its gateway's link, which readers of other partitions need too. */
+/**
+ * The most calls in flight, their timeout, and the failure beyond either. A client's request holds reserved space in the shard's
+ * reply queue while it waits here, and readers of other partitions need that space too.
+ */
 const limits = {
   read: { countMax: 1024, waitMs: 1000, failure: remoteReadPending },
   find: { countMax: 32, waitMs: 4000, failure: remoteReadPending },

@@ -30,7 +30,10 @@ export class TieredLog {
     this.#store.tiering.setRemoteStart(this.#handle, remote.start);
   }
 
-  /** The words are those of a description (ts/rpc/ring/link/layout.ts). An earlier leader may have advanced the log start. */
+  /**
+   * The tiering part of the reply to a `describe` request (ts/rpc/ring/link/layout.ts). Unless the local log starts at 0, the log
+   * start is known only once the tier service has reported in this leader epoch, because an earlier leader may have advanced it.
+   */
   describe(leaderEpoch: number): { readonly isLogStartKnown: boolean; readonly words: readonly number[] } {
     const { localStart } = this;
     const { end = 0, size = 0, lagSize = 0 } = this.#remote ?? {};

@@ -4,8 +4,8 @@ use crate::io::{BLOCK_SIZE, LARGE_PAGE_SIZE, SharedSlice, prefer_large_pages};
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::sync::Arc;
 
-/// A zeroed, block-aligned buffer, backed by huge pages if it is large enough to fill one. Used for journal write headers,
-/// edge blocks, oversize batches and read buffers. Its memory is freed when the buffer and all its slices have been dropped.
+/// A zeroed, block-aligned buffer, backed by huge pages if it is large enough to fill one. Its memory is freed when the buffer
+/// and all its slices have been dropped.
 #[derive(Debug)]
 pub struct AlignedBuffer(Arc<Allocation>);
 

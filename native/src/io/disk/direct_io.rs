@@ -1,6 +1,7 @@
-//! What both real `Io`s need for `Op::DirectWrite` (decision 0023): a second descriptor of the file, opened with O_DIRECT, and
-//! a copy of the bytes in aligned memory. The copy is needed because batches lie at other positions within a block in a ring
-//! than in their segment.
+//! What the io_uring and thread pool implementations of `Io` both need for `Op::DirectWrite` (decision 0023): a second descriptor
+//! of the file, opened with O_DIRECT, and a copy of the bytes in aligned memory. That memory is a *bounce buffer*. O_DIRECT needs
+//! the address and the file position both to be block-aligned, and a batch arrives in shared memory at an address that is
+//! unrelated to its position in the segment.
 
 use super::calls::c_string;
 use crate::io::{FileId, LARGE_PAGE_SIZE, SharedSlice};

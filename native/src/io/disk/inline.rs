@@ -1,11 +1,11 @@
 //! Decides which buffered writes the submitting thread performs inline instead of through an io_uring kernel worker.
 //!
 //! On ext4, io_uring always hands a buffered write to a worker. That costs 60 us from submission to completion, two context
-//! switches and an extra wake-up, for a copy that takes a few microseconds. An inline write costs only the copy, but it can
-//! block the thread: while the file system commits its journal, when too many pages are dirty, or when a VM's host has to
-//! supply pages. So only small writes go inline, and only while no file is being synced. After a write that took longer than
-//! its copy should, all writes go to workers for a while (decision 0023).
-//! A node with peers forbids them, because its threads must keep responding while its disk hangs (decision 0133).
+//! switches and an extra wake-up, for a copy that takes a few microseconds. An inline write costs only the copy, but it can block
+//! the thread: while the file system commits its journal, when too many pages are dirty, or when a VM's host has to supply pages.
+//! So only small writes go inline, and only while no file is being synced. After a write that took longer than its copy should,
+//! all writes go to workers for a while (decision 0023). A node with peers forbids inline writes, because its threads must keep
+//! responding while its disk hangs (decision 0133).
 
 use std::time::Duration;
 

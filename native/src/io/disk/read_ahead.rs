@@ -63,8 +63,9 @@ impl ReadAheadOp {
             at = block.end;
             if block.end - block.start == BLOCK_SIZE {
                 clear_for_huge_page(&file, &block, calls);
-                // Evict one block for each block read, at the last moment. Otherwise another process takes the freed page
-                // and we get one that has never been touched, which is slower.
+                // Evict one consumed block just before each block is read, so that the read reuses its page. If it were evicted
+                // earlier, another process could take the freed page, and the read would get one that has never been touched,
+                // which is slower.
                 let freed = evict.start..evict.end.min(evict.start + BLOCK_SIZE);
                 evict.start = freed.end;
                 drop_from_cache(&file, &freed, calls);

@@ -1,5 +1,5 @@
-//! A bounded thread pool that the shards of one drive share (decision 0183). Drives share none, so a drive that hangs holds up
-//! no other.
+//! A bounded thread pool that the shards of one drive share (decision 0183). Drives share none, so a drive that hangs holds up no
+//! other. A *shard* is one thread's share of the node's partitions.
 //!
 //! Each shard submits through its own `JobQueue`, which admits a few jobs to the pool at a time. When one finishes, the shard's
 //! next job joins the back of the pool's queue. Shards therefore take turns, however long the backlog of one is.

@@ -1,5 +1,8 @@
 //! Disk benchmark that imitates the broker's I/O: it keeps a fixed number of operations in flight and starts the next as
 //! soon as one completes.
+//!
+//! The broker makes most batches durable in its *journal*, a pre-written write-ahead file. A large amount goes as a *direct
+//! append*: it is written straight to its segment and synced there, and the journal gets only a small entry.
 
 use super::directory::ScratchFile;
 use crate::io::{AlignedBuffer, BLOCK_SIZE, Blocking, Completion, FileId, Io, IoError, IoResult, Op, OpenMode};

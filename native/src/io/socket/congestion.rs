@@ -1,4 +1,5 @@
-//! Chooses the TCP congestion control: Reno for local peers, the system default for remote ones (decision 0015).
+//! Chooses the TCP congestion control: Reno for local peers, the system default for remote ones (decision 0015). If the default
+//! is BBR, its pacing timers more than double the CPU cost of sending over loopback.
 //!
 //! The listener is set to Reno, which accepted sockets inherit, and remote peers are then switched back to the system
 //! default. The reverse would leave local connections paced, because once BBR has enabled pacing on a socket, the kernel

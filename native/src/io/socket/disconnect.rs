@@ -25,6 +25,7 @@ pub fn disconnect_clients(ports: &[u16], includes_accepted: bool) {
         if !is_wanted(socket.as_raw_fd()) {
             continue;
         }
+        // A socket without a peer is a listener, or a connection that has already ended.
         if socket.peer_addr().is_err() {
             close_backlog(SocketId(duplicate));
         } else if includes_accepted {

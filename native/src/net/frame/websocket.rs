@@ -9,7 +9,8 @@ use super::{FrameError, FrameScan, FrameSize};
 
 /// Maximum size of the HTTP request head.
 pub const HANDSHAKE_SIZE_MAX: usize = 8 << 10;
-/// The `head` value reported for the handshake. It cannot collide with a frame's first byte, which has only eight bits.
+/// Each frame is reported with a `head` value, which is its first byte. This one stands for the HTTP handshake. It cannot collide
+/// with a frame's first byte, which has only eight bits.
 pub const HANDSHAKE: u16 = 0x100;
 
 /// The `head` value of an unfragmented binary message.
@@ -79,6 +80,7 @@ pub fn key_of(prefix: &[u8]) -> [u8; KEY_SIZE] {
 pub(super) fn scan_handshake(bytes: &[u8]) -> FrameScan {
     const END: &[u8] = b"\r\n\r\n";
     match bytes.first() {
+        // A TLS handshake starts with this byte, so the client is using TLS on a plain port.
         Some(0x16) => return FrameScan::Invalid(FrameError::Tls),
         Some(first) if !first.is_ascii_uppercase() => return FrameScan::Invalid(FrameError::ProtocolViolation),
         _ => {}

@@ -54,12 +54,15 @@ export class Appends {
     this.#nextRequestId = nextRequestId;
   }
 
-  /** `originFlags` marks a batch that no client may write. Such a batch must fit in the ring. */
+  /** `originFlags` marks a batch that no client may write, such as a transaction marker. Such a batch must fit in the ring. */
   append(handle: number, batch: Uint8Array, done: Done, acks: Acks, originFlags = 0): AppendSubmitStatus {
     return this.#submit(handle, batch, done, acks, originFlags | (acks === 'leader' ? acksLeaderFlag : 0));
   }
 
-  /** All the batches of an import share one slot and one acknowledgement. */
+  /**
+   * Appends only if `condition` holds. An import, which is conditional on the log's end offset, may have several batches. They
+   * share one slot of the ring and one acknowledgement.
+   */
   appendIf(handle: number, batches: Uint8Array, done: Done, condition: AppendCondition): AppendSubmitStatus {
     return this.#submit(handle, batches, done, 'all', conditionFlag[condition.kind], condition);
   }

@@ -120,6 +120,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
   readonly transactions: TransactionPort;
   readonly #gateway: number;
   readonly #rings: GatewayRings;
+  /** The shard's ring memory, which holds its recent (hot) batches. A lease on it keeps slices from being overwritten. */
   readonly #hot: HotMemory;
   readonly #largeReads: Semaphore;
   readonly #onRecall: (file: number) => void;
@@ -273,7 +274,11 @@ export class GatewayEnd implements ShardPort, Sleeper {
     this.onSpace(() => this.#sendRelease(kind, handle, id));
   }
 
-  /** The shard only checks the replica's role, and shows the index its log. The query and its result bypass the rings. */
+  /**
+   * Reads by key, from the partition's key index, which lists where each key's records are. The shard only checks that this
+   * replica may serve reads, lets the index catch up with the log, and returns the index's id. The query then goes straight to
+   * the index, and its result does not use the rings.
+   */
   select(handle: number, query: KeyQuery, done: Done<KeyRead | undefined>): SubmitStatus {
     const reply = (slot: ReplySlot, words: Float64Array) => {
       const indexId = words[slot.word] ?? 0;

@@ -58,8 +58,8 @@ export class LargeBatches {
   }
 
   /**
-   * A batch larger than the whole budget is sent alone. Topics cannot be configured with such a limit, so it exceeds the
-   * budget only slightly.
+   * A batch larger than the whole budget is accepted when no other is in flight, or it could never be sent. A topic's size limit
+   * cannot be set above the budget, so such a batch exceeds it only slightly.
    */
   hasCapacity(size: number): boolean {
     return this.#size === 0 || this.#size + size <= this.#sizeMax;

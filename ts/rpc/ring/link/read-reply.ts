@@ -1,6 +1,9 @@
 // Decodes a shard's replies to reads, for gateway-end.ts. layout.ts describes them. Each starts with a header of words, which are
 // 64-bit floats. What follows is the batches' bytes, or where to find them: slices of the shard's ring memory, a pooled buffer,
 // or a region of a segment file. A tail is a notification of new batches in a watched partition, and is laid out like slices.
+//
+// `hot` gives access to that ring memory: the queues in shared memory through which recent batches were produced. Newer batches
+// overwrite it, so a slice may be gone by the time its reply is decoded.
 
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -93,7 +96,10 @@ function readOf<B extends Batches>({ word, aborted }: ReplySlot, words: Float64A
   return Object.assign(boundsAt(words, word), { batches, aborted: batches && aborted });
 }
 
-/** Decodes the reply to `hold`. Its batches, if any, are in a buffer of their own. */
+/**
+ * Decodes the reply to `GatewayEnd.hold`, a read whose batches the gateway keeps until it calls `release`. Its batches, if any,
+ * are in a buffer of their own.
+ */
 export function decodeHeldRead(slot: ReplySlot, words: Float64Array, release: () => void): HeldRead {
   const { bytes } = slot;
   return readOf(slot, words, bytes?.length ? { ...batchesOf(slot, words, [bytes]), release } : undefined);

@@ -1,3 +1,7 @@
+// Memory for the batches that a shard, which stores partitions, reads for a gateway, which serves clients. A pooled buffer is
+// shared memory that the two threads reuse. A dedicated buffer is allocated for one reply, and moves to the gateway by message
+// port.
+
 import { assert } from '@millrace/common/assert';
 import { allocateShared } from '../memory.js';
 
@@ -62,7 +66,8 @@ export class ReplyBufferPool {
 
   #allocate(sizeIndex: number): PooledBuffer | undefined {
     const size = bufferSizeMin << sizeIndex;
-    // Buffers are never retired, so one fetch of many small replies must not fill the pool with the smallest class.
+    // The smallest size class may grow the pool only to half of its limit. Buffers are never freed, so one fetch of many small
+    // replies would otherwise leave no room for larger ones for good.
     const sizeMax = sizeIndex === 0 ? this.#sizeMax / 2 : this.#sizeMax;
     if (sizeIndex >= sizeCount || this.#size + size > sizeMax) return undefined;
     this.#size += size;

@@ -50,9 +50,9 @@ export interface ReadHead {
   readonly base: number;
   readonly next: number;
   readonly leaderEpoch: number;
-  /** See `Tail.isCommitted`. */
+  /** Whether all the batches are below the last stable offset, and overlap no aborted transaction. */
   readonly isCommitted?: boolean;
-  /** See `Batches.generation`. */
+  /** The version of the log that was read. Compaction rewrites batches, and so starts a new one. */
   readonly generation?: number;
 }
 
@@ -267,7 +267,10 @@ export class ShardEnd {
     this.#pool.release(index);
   }
 
-  /** A longer list might not fit beside the reserve for replies, even in an empty ring. */
+  /**
+   * Whether one `tail` notification can carry these slices. A longer list might never be sent, even into an empty ring, because a
+   * notification must leave three quarters of the ring free for replies.
+   */
   fitsInTail(batches: readonly Slice[]): boolean {
     return batches.length <= slicesMax && this.#fitsInRing(sliceReplySize(batches) * wordSize);
   }

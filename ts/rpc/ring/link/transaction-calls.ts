@@ -26,6 +26,7 @@ export interface ShardRequests {
   appendMarker(handle: number, marker: TransactionMarker, flags: number, done: Done<Appended>): AppendSubmitStatus;
 }
 
+/** Used if the caller names no coordinator epoch. No marker can be from a later coordinator, so that check always passes. */
 const coordinatorEpochMax = 2 ** 31 - 1;
 
 /** A gateway's transaction calls to one shard. Markers go through the batch ring, so tailing readers find them in memory. */

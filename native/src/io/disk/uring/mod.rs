@@ -205,8 +205,8 @@ impl UringIo {
     fn start_open(&mut self, token: Token, path: &Path, mode: OpenMode) -> IoResult<()> {
         let path = c_string(path)?;
         if mode == OpenMode::Direct {
-            // This is a journal. Start our worker threads now so that a lack of threads fails the open. A failed small
-            // journal write later would stop all writing.
+            // The write-ahead journal is opened in this mode, and its small writes run on our worker threads. Start those now, so
+            // that a lack of threads fails the open. If it failed a journal write later, that would stop all writing.
             self.pool.ensure_started()?;
         }
         // Writable files need an ordinary descriptor, because they may be written inline or by a worker thread.

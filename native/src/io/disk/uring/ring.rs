@@ -69,7 +69,7 @@ impl Ring {
         let event_fd = Arc::new(EventFd::new().map_err(|error| format!("eventfd: {error}"))?);
         // Register before the first submit, because operations submitted earlier would not signal it.
         ring.submitter().register_eventfd(event_fd.as_raw_fd()).map_err(|error| format!("IORING_REGISTER_EVENTFD: {error}"))?;
-        // The ring works without either, if a little slower.
+        // Failures to raise the worker limit or to register a buffer table are ignored. The ring is only a little slower then.
         let _ = ring.submitter().register_iowq_max_workers(&mut [WORKERS_MAX, 0]);
         let has_buffer_table = may_lock_memory() && ring.submitter().register_buffers_sparse(BUFFERS_MAX).is_ok();
         let mut this = Self {

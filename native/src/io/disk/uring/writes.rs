@@ -71,7 +71,8 @@ impl UringIo {
     }
 
     fn goes_inline(&mut self, file: FileId, position: u64, size: u64) -> bool {
-        // The start of a block may have been evicted since it was written, in which case the kernel would first read it back.
+        // A small write that fills the rest of a block does not go inline. The start of that block may have been evicted since it
+        // was written, and the kernel would then block this thread to read it back.
         let completes_block = size < BLOCK_SIZE as u64 && (position + size).is_multiple_of(BLOCK_SIZE as u64);
         !self.files.is_direct(file) && !completes_block && self.inline.admits(size, self.created_at.elapsed())
     }

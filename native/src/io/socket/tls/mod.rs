@@ -137,7 +137,8 @@ impl TlsSockets {
             }
             let cached = CachedSpan::open(span).ok_or(IoError::WOULD_BLOCK)?;
             while *sent < span.size {
-                // The withheld byte is not encrypted again, so it does not count against the burst.
+                // A blocked session has encrypted one byte more than it reported as accepted, to keep the caller waiting for a
+                // writable event. That byte is read again here but not encrypted again, so it does not count against the burst.
                 let wanted = (burst_size + usize::from(session.is_blocked())).min(span.size - *sent);
                 let size = cached.read(*sent, &mut buffer[..wanted]).ok_or(IoError::WOULD_BLOCK)?;
                 let count = session.send(transport, &mut [IoSlice::new(&buffer[..size])], burst_size)?;

@@ -165,7 +165,8 @@ impl TlsSession {
                 let taken = self.process(&mut &buffer[at..size]);
                 (at, processed) = (at + taken, processed + taken);
             } else if is_drained && count > 0 {
-                // Without a byte to return, it reads on: the caller would take WOULD_BLOCK to mean that no EOF is waiting.
+                // A short read has emptied the socket. With no plaintext yet, the loop reads once more instead. Otherwise it
+                // would return WOULD_BLOCK although an EOF may be waiting, and the caller would not ask again.
                 break;
             } else {
                 let space = target.size() - count;
@@ -266,7 +267,7 @@ impl TlsSession {
         }
         let mut count = 0;
         if let Some(byte) = self.withheld.take() {
-            // The caller may have read the byte from disk again, so a difference ends only this connection.
+            // This is an error and not an assertion, because the caller may have read the byte from disk again and got another.
             if slices[0][0] != byte {
                 self.fail("a send did not start with the first byte that was not accepted".to_owned());
                 return Err(PROTOCOL_ERROR);
