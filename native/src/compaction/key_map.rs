@@ -1,4 +1,5 @@
-//! Maps each key to the number of its latest record, in bounded memory.
+//! The hash table in which a compaction pass finds the latest record of each key, in bounded memory. It maps a key to that
+//! record's *number*: `survey.rs` counts the records that it reads as 0, 1, 2 and so on.
 //!
 //! A key is represented by its 128-bit SipHash under a secret that is new for every pass. Two keys with the same hash would
 //! lose the older key's value. The chance of that is below 2^-80 for a pass over ten million keys, and a producer that does
@@ -42,7 +43,8 @@ struct Table {
 impl KeyMap {
     pub fn new(size_max: usize, hash_key: &[u8; 16]) -> Self {
         let tables_count = if size_max < SPLIT_SIZE_MIN { 1 } else { TABLES_COUNT };
-        // One share is left for the old slots of the table that is growing. Two slots hold one key.
+        // The memory is divided into one part per table and a spare one, for the old slots of the table that is growing. A table
+        // needs at least two slots to hold one key, because lookups stop at a free slot.
         let slots_max = (size_max / (tables_count + 1) / size_of::<Slot>()).clamp(2, u32::MAX as usize);
         let tables = (0..tables_count).map(|_| Table::new(SLOTS_INITIAL.min(slots_max))).collect();
         Self { hasher: SipHasher13::new_with_key(hash_key), tables, slots_max }

@@ -65,7 +65,8 @@ impl<'a> Group<'a> {
         self.mark_changed(disk).await
     }
 
-    /// Whether the pass might lack the disk space for `next`, assuming that the group's current segment loses no record.
+    /// Whether the pass might lack the disk space to copy `next` after the group's current segment, and so might have to stop
+    /// before `next`. It assumes that the current segment loses no record.
     pub fn may_crowd_out(&self, next: &PlannedSegment) -> bool {
         self.size() + self.last.size + next.size > self.size_max
     }

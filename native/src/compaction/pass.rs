@@ -16,7 +16,8 @@ use crate::io::disk::task::Files;
 use crate::storage::cleaning::{CleaningPlan, CleaningResult, PendingRemoval, PlannedSegment, Replacement};
 use crate::storage::types::Offset;
 
-/// A pass ends before more aborted transactions than this have begun, which bounds the memory for their list.
+/// The most aborted transactions that one pass loads, which bounds the memory for their list. If the log has more, the pass ends
+/// where the first one that was left out begins.
 const ABORTED_MAX: usize = 1 << 17;
 
 /// Writes and syncs the segments that replace the plan's. It changes no existing file.
@@ -77,7 +78,8 @@ async fn run(
     disk.stats.removed_records = filter.removed_records;
     let deletions = filter.deletions();
     let next_removal = match stopped_at {
-        // The clean segments that the pass did not reach may hold expired tombstones.
+        // The pass ran out of disk space within the part that earlier passes had compacted. The rest of that part may hold
+        // expired tombstones, so another pass is due now.
         Some(offset) if offset < plan.first_dirty => Some(PendingRemoval {
             offset: deletions.next_removal.as_ref().map_or(offset, |next| next.offset),
             at_ms: plan.wall_ms,

@@ -1,5 +1,6 @@
-//! Tracks aborted and unfinished transactions for the cleaner. Every transaction with records in a plan has ended, because a plan
-//! stops at the last stable offset.
+//! Tracks transactions during one *pass* of log compaction. The pass removes the records of aborted transactions, and may remove
+//! a marker only once its transaction has no records left. Every transaction that it meets has ended, because it stops at the
+//! last stable offset. *Unfinished* only means that the pass has not reached the marker yet.
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::transactions::aborted::{AbortedEntry, AbortedList};

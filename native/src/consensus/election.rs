@@ -7,7 +7,8 @@ use raft::{INVALID_ID, Raft, StateRole};
 /// The caller ticks every 100 ms, so by default the first voter campaigns after 1.5 s without a heartbeat.
 pub const ELECTION_TICKS: usize = 15;
 pub const HEARTBEAT_TICKS: usize = 2;
-/// At the default election timeout. It grows with the timeout, and the heartbeat interval does not.
+/// How many ticks later than the previous voter each voter times out, at the default election timeout. Three voters time out
+/// after 15, 17 and 19 ticks. The spacing grows in proportion to a longer timeout, but the heartbeat interval does not.
 const TICKS_PER_RANK: usize = 2;
 
 /// Replaces Raft's random election timeout with one that depends on the voter's rank among the voters. No two voters then

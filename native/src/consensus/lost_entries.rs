@@ -16,12 +16,13 @@ use std::collections::BTreeMap;
 /// The terms that a voter skips when it stops waiting. An absent voter may hold entries of terms that the others have forgotten,
 /// and Raft takes two entries with the same index and term for the same entry.
 const TERMS_SKIPPED: u64 = 100;
-/// The terms that a voter skips when it relies on a witness. No entry is lost then, but its last vote may be. The number is
-/// small, so that the jump does not make the nodes doubt their leaders.
+/// The terms that a voter skips when it relies on a witness. No entry is lost then, but its last vote may be. The number must
+/// stay well below `TERMS_SKIPPED`, because a node that sees the term rise by that much reports that metadata may have been lost
+/// (ts/cluster/node/registration.ts).
 const TERMS_SKIPPED_WITH_WITNESS: u64 = 10;
 /// A witness is relied on after this many ticks, in which a leader or the absent voters usually show up.
 const WITNESS_TICKS: u32 = 3;
-/// The wait stands still when no voter has asked for a vote for this many ticks.
+/// The countdown of the wait pauses when no other voter has been heard for this many ticks.
 const SILENT_TICKS_MAX: u32 = 10;
 
 /// The term and index of a log's last entry. Raft prefers the greater one.
@@ -62,7 +63,8 @@ impl VoteGuard {
                 (message.log_term, message.index)
             }
             MessageType::MsgRequestPreVoteResponse if !message.reject => {
-                // A voter that has missed its own promotion announces nothing. Its pre-vote shows that its log is not longer.
+                // A member that has not learned that it was promoted from learner to voter never asks for votes, so it never
+                // announces its log. But it grants a pre-vote only if its log is not longer than this one, so it counts as heard.
                 if voters.contains(&message.from) {
                     self.announced.entry(message.from).or_default();
                     self.silent_ticks = 0;
@@ -80,8 +82,9 @@ impl VoteGuard {
         is_admitted
     }
 
-    /// A candidate that cannot hear every voter wins only after its own wait, which may have begun much later than this one.
-    /// The extension is limited, because the candidate may never reach a majority.
+    /// Keeps this node waiting while a candidate with a longer log asks for its vote. If that candidate cannot hear every voter,
+    /// it wins only after its own wait, which may have begun much later than this one. Giving up earlier could elect a shorter
+    /// log. The extension is limited, because the candidate may never reach a majority.
     fn extend_wait(&mut self) {
         let added = SILENT_TICKS_MAX.saturating_sub(self.ticks_left).min(self.extra_ticks);
         self.extra_ticks -= added;
@@ -94,7 +97,8 @@ impl VoteGuard {
         self.announced.len() >= (voters.len() + 1 - majority(voters)).min(voters.len().saturating_sub(1))
     }
 
-    /// Returns the terms to skip now. The wait runs only while a majority is present, which could otherwise elect a leader.
+    /// Counts down the wait. When it ends, or a witness is first relied on, returns the number by which the caller must raise its
+    /// term. The countdown runs only while a majority is present, which could elect a leader if this node voted.
     pub fn tick(&mut self, voters: &[u64], has_leader: bool) -> Option<u64> {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
         if self.announced.len() + 1 < majority(voters).max(2) || self.silent_ticks > SILENT_TICKS_MAX {

@@ -169,8 +169,8 @@ impl Consensus {
         Ok(Some((stored, recovered.torn_size)))
     }
 
-    /// The last sequence of the copy of the log in this directory, or `None` if there is no copy. The newest copy has the
-    /// highest.
+    /// The sequence number of the last write to the journal in this directory, or `None` if it has none. A node with several
+    /// drives keeps a copy of the journal on each, and the newest copy has the highest number.
     ///
     /// # Errors
     /// Same as `open`.
@@ -180,8 +180,8 @@ impl Consensus {
         Ok(recovered.map(|recovered| recovered.last_sequence))
     }
 
-    /// From the next write on, keeps a copy of the log in each of these directories, which must exist. A write that is running
-    /// must never be resumed.
+    /// From the next write on, keeps a copy of the log in each of these directories, which must exist. If a `JournalWrite` is
+    /// running, the caller must abandon it, because it still refers to the old copies.
     pub fn keep_copies_in(&mut self, directories: Vec<PathBuf>) {
         self.persistence.keep_copies_in(directories);
     }
@@ -391,7 +391,9 @@ impl Consensus {
         if self.vote_guard.as_mut().is_some_and(|guard| !guard.admits(&message, own, &self.members.voters)) {
             return Ok(());
         }
-        // The log has all that earlier terms committed, and this heartbeat has shown that it lacks nothing of the present one.
+        // The guard against lost entries is no longer needed. This log has committed an entry of the leader's term, so it has all
+        // that earlier terms committed. And the check of the heartbeat above has shown that it lacks no committed entry of this
+        // term that it once acknowledged.
         if message.get_msg_type() == MessageType::MsgHeartbeat && log.term(log.committed).is_ok_and(|term| term == message.term) {
             self.vote_guard = None;
         }
@@ -405,7 +407,8 @@ impl Consensus {
         Ok(())
     }
 
-    /// A candidate does not time out, because its votes take as long as the voters' syncs. The caller campaigns again.
+    /// Advances Raft's timers by one tick. A candidate's election timer is not advanced: each voter syncs its vote before it
+    /// responds, which on a slow disk may take longer than the timeout. The caller restarts a stuck election with `campaign`.
     pub fn tick(&mut self) {
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader {
@@ -458,8 +461,9 @@ impl Consensus {
         let messages = [ready.take_messages(), ready.take_persisted_messages()].concat();
         let (number, committed) = (ready.number(), ready.take_committed_entries());
         self.node.advance_append_async(ready);
-        // The crate delivers only what it takes for persisted, so the log in memory counts as that. Setting the index first
-        // keeps `on_persist_ready` from also counting a leader's copy towards the majority, which `end_write` does.
+        // The crate delivers only entries that it believes to be on this node's disk. To deliver without waiting for the disk,
+        // tell it that the whole log in memory is persisted. But a leader's own copy must count towards the majority only once it
+        // is really durable, which `end_write` reports. Setting the index first keeps `on_persist_ready` from counting it now.
         self.node.raft.raft_log.persisted = self.node.raft.raft_log.last_index();
         self.node.on_persist_ready(number);
         committed.iter().for_each(|entry| self.deliver(from_raft_entry(entry), output));
@@ -490,7 +494,8 @@ impl Consensus {
         }
     }
 
-    /// Begins a write of all that the journal lacks or, if it lacks nothing, of its commit marker. Only one may run at a time.
+    /// Begins a write of all that the journal lacks or, if it lacks nothing, of a commit marker. That is an empty write which
+    /// records the previous one as durable, so that recovery can tell damage from a torn write. Only one write may run at a time.
     ///
     /// # Errors
     /// An earlier journal write failed.
@@ -562,8 +567,10 @@ impl Consensus {
     }
 }
 
-/// Raft ignores an append that starts below the commit index. A new leader starts every append at the same index until one is
-/// acknowledged, so a node with a hung disk would learn nothing more, not even which partitions it must hand over.
+/// Removes the entries up to this node's commit index from an append, because Raft ignores an append that starts below that
+/// index. Say a new leader sends entries 11 and 12, and this node commits them but cannot acknowledge them, because its disk
+/// hangs. The leader then starts every later append at 11 again. Without this, the node would never learn entry 13, which may
+/// tell it to give up the partitions that it leads.
 fn skip_committed_entries(message: &mut Message, committed: u64) {
     let Some(position) = message.get_entries().iter().position(|entry| entry.index == committed) else { return };
     (message.index, message.log_term) = (committed, message.entries[position].term);

@@ -1,5 +1,5 @@
-//! Tracks what the journal lacks of the log in memory, and holds back the messages that must wait for it (durability.md
-//! rule 12).
+//! Raft works on the metadata log in memory, and a file, the *journal*, is brought up to date in the background. This module
+//! tracks what the journal still lacks, and holds back the Raft messages that must wait for it (durability.md rule 12).
 //!
 //! One write runs at a time, and takes everything that has changed since the last one began. There is no queue of writes:
 //! while the disk hangs, only the log in memory grows. A message is sent when a crash can no longer make it untrue:
@@ -11,7 +11,8 @@
 //! | an acknowledgement, any vote or request for one | every write that is due, so a node with a hung disk joins no election |
 //!
 //! A node with several drives keeps a copy of the journal on each (rule 54). A write goes to one copy after the other, and a copy
-//! that fails is dropped unless it was the last. All copies number their frames alike, so the highest sequence marks the newest.
+//! that fails is dropped unless it was the last. Each write adds a *frame* with the next *sequence* number, which is the same in
+//! all copies. So the copy with the highest sequence is the newest.
 
 use super::record::{EngineRecord, LogEntry};
 use super::stored::StoredLog;
@@ -56,7 +57,8 @@ pub struct JournalWrite {
     copies: Vec<MetadataJournal>,
     /// The records of a whole new journal.
     rewrite: Option<Vec<Record>>,
-    /// The records that the present journal lacks, unless it must be replaced. Without any, the commit marker is written.
+    /// The records that the present journal lacks, unless it must be replaced. If the list is empty, a commit marker is written:
+    /// an empty frame that records the previous one as durable.
     append: Option<Vec<Record>>,
 }
 
@@ -118,7 +120,8 @@ impl Persistence {
         &self.directories
     }
 
-    /// Replaces the copies with new ones in these directories. A write that is running must never be resumed.
+    /// Replaces the copies with new ones in these directories. If a `JournalWrite` is running, the caller must abandon it,
+    /// because it still holds the old copies.
     pub fn keep_copies_in(&mut self, directories: Vec<PathBuf>) {
         assert!(!directories.is_empty(), "the metadata log needs at least one copy");
         // The running write may have added a frame to some of the old copies.
@@ -212,7 +215,8 @@ impl Persistence {
         self.directories.retain(|directory| copies.iter().any(|journal| journal.directory() == directory));
         self.journal_size = copies.iter().map(MetadataJournal::size).min().unwrap_or(0);
         self.last_sequence = copies.iter().map(MetadataJournal::last_sequence).max().unwrap_or(0);
-        // On a full drive, an append stands in for a rewrite, which can put that copy's numbering out of step.
+        // A copy whose drive was too full for a rewrite got an append instead, or no frame at all. If its sequence now differs
+        // from the others', all copies are written anew below, so that sequences stay comparable.
         let is_out_of_step = copies.iter().any(|journal| journal.last_sequence() != self.last_sequence);
         self.copies = Some(copies);
         result?;

@@ -48,6 +48,8 @@ pub fn index_after(disk: &mut Disk, log: &LogView, last: Option<&SortedRun>, lim
     if next == base {
         return read.and(Err(DAMAGED));
     }
+    // The run notes the leader epoch before `end`, and is dropped if a truncation changes that epoch. Whether its transactions
+    // were aborted depends on markers that may lie after the run, anywhere below the high watermark.
     let end = if has_transactions { log.high_watermark } else { next };
     let extent = Extent {
         base,

@@ -30,12 +30,13 @@ const QUIET_MERGE_FACTOR: u64 = 8;
 const MERGE_INPUTS_MAX: usize = 64;
 /// A merge holds up the shard's other indexes, and needs the disk space of its inputs once more.
 const MERGE_SIZE_MAX: u64 = 1 << 30;
-/// The runs for records that are only in tiered storage may take as much space as the local log, or this much.
+/// The runs for records that are only in tiered storage may take as much space as the local log, or this much if that is more.
+/// Beyond that, the oldest run is dropped.
 const TIERED_SIZE_MIN: u64 = 1 << 30;
 
 #[derive(Default)]
 pub struct Indexer {
-    /// Consecutive runs of the log's current generation, from the log start.
+    /// Consecutive runs from the log start, all written since the log was last compacted.
     runs: Vec<Arc<SortedRun>>,
     /// The runs from before a compaction. Their offsets are still right, so they serve reads until `runs` has caught up.
     outdated: Vec<Arc<SortedRun>>,
@@ -63,7 +64,8 @@ impl Indexer {
                 indexer.obsolete.push(run.path.clone());
             }
         }
-        // The node may have stopped before the log became quiet.
+        // The node may have stopped before the log became quiet and its runs were merged. Counting all but the oldest run as new
+        // lets that merge happen now.
         indexer.new_size = indexer.runs.iter().skip(1).map(|run| run.size()).sum();
         indexer
     }
@@ -82,6 +84,9 @@ impl Indexer {
         shared.failures_count.fetch_add(self.runs.iter().filter(|run| run.is_damaged()).count() as u64, Relaxed);
         self.follow(log);
         let last = self.runs.last().map(Arc::as_ref);
+        // How many unindexed bytes are worth a new run. A log that has just become quiet after new runs were built is indexed to
+        // its end. A quiet log without new runs needs 1/16 of the usual amount, so that a trickle of records does not get a file
+        // for each.
         let tail_size_min = match (is_quiet, self.new_size) {
             (false, _) => shared.limits.tail_size_min,
             (true, 0) => shared.limits.tail_size_min / 16,
@@ -91,7 +96,8 @@ impl Indexer {
         if !is_behind || range_of(&self.runs).end >= range_of(&self.outdated).end {
             self.obsolete.extend(paths_of(self.outdated.drain(..)));
         }
-        // A new run may need the name of an obsolete one.
+        // A new run may need the file name of an obsolete one, so the caller must delete those before the next step writes
+        // anything.
         if !self.obsolete.is_empty() || log.is_disk_full {
             return Ok(!self.obsolete.is_empty());
         }
@@ -135,7 +141,8 @@ impl Indexer {
         }
     }
 
-    /// The oldest run that is worth merging with all later ones.
+    /// The oldest run that is worth merging with all later ones. That is so if together they are `growth` times its size, or take
+    /// at most `paid_size` bytes, the extra merging that a quiet log is allowed. No merge exceeds `size_max` bytes.
     fn first_to_merge(&self, growth: u64, paid_size: u64, size_max: u64) -> Option<usize> {
         let (mut size, mut first) = (self.runs.last()?.size(), None);
         for (index, run) in self.runs.iter().enumerate().rev().take(MERGE_INPUTS_MAX).skip(1) {

@@ -56,7 +56,8 @@ use std::sync::{Arc, Mutex, Once};
 /// A log that has not grown for this long is quiet. Its runs are then merged further, which would not pay while it grows.
 const QUIET_MS: u64 = 1000;
 const RETRY_MS: u64 = 10_000;
-/// A step of a pass ends once it has read this many bytes. So does a page, which also counts the bytes that it decompresses.
+/// One step of a search for postings ends once it has read this many bytes. So does the reading of one page of records, which
+/// also counts the bytes that it decompresses.
 const STEP_SIZE_MAX: u64 = 2 << 20;
 
 /// The sizes that bound memory and work.
@@ -69,9 +70,10 @@ pub struct Limits {
     /// Fewer bytes at the end of a growing log are cheaper to scan than to index.
     pub tail_size_min: u64,
     pub plan_postings_max: usize,
-    /// The plans and unfinished passes that a shard keeps.
+    /// The most searches that a shard caches between selects. A *pass* is a search for a query's postings that is still under
+    /// way, and a *plan* is its result.
     pub plans_max: usize,
-    /// The chunks and postings that one step of a pass visits.
+    /// The most postings, and chunks (stored groups of one key's postings), that one step of a pass visits.
     pub step_visits_max: u64,
 }
 
@@ -126,7 +128,7 @@ enum Upkeep {
 /// The state that the shard's thread, the indexer and the selects share. Its lock is never held during I/O.
 struct State {
     log: Arc<LogView>,
-    /// The monotonic times of the view, and of the last one that showed growth.
+    /// The monotonic times at which `log` was handed over, and at which a view last showed that the log had grown.
     now_ms: u64,
     grown_at_ms: Option<u64>,
     upkeep: Upkeep,

@@ -35,8 +35,8 @@ pub struct Query {
     pub is_committed: bool,
     /// Allows leaving out a record whose key has a later one in the range.
     pub is_latest: bool,
-    /// An interval in milliseconds, and the offset at which the reader began. Allows leaving out a record if its key has an
-    /// earlier one since then in the same interval.
+    /// For a reader that wants one record per key and time interval: the interval in milliseconds, and the offset at which the
+    /// reader began. A record may be left out if its key has an earlier one, from that offset on, in the same interval.
     pub sampling: Option<(u32, Offset)>,
 }
 
@@ -68,8 +68,8 @@ impl Stage {
         Some(plan)
     }
 
-    /// Whether it can serve a select of this range. A plan from before the index grew serves only the readers that are part of
-    /// the way through it.
+    /// Whether it can serve a select of this range. Say a plan was made for offsets 0 to 100, and the index now reaches 120. The
+    /// plan still serves a reader that continues at 40. A reader that starts at 0 needs a new pass, which covers all 120.
     pub fn fits(&self, range: &Range<Offset>) -> bool {
         match self {
             Self::Pass(pass) => pass.range.start == range.start && pass.until <= range.end,
@@ -109,7 +109,7 @@ pub struct Plan {
     /// The end that was asked for. `range` may end before it.
     until: Offset,
     pub range: Range<Offset>,
-    /// `None` if the range is to be scanned.
+    /// `None` if the pass gave up as too costly. The reader must then scan the log in this range.
     postings: Option<Vec<Posting>>,
 }
 
@@ -195,7 +195,7 @@ impl Pass {
         }
     }
 
-    /// Moves to the lowest possible key after the current one.
+    /// Finishes the current key, and moves to the lowest possible key after it, which is the same key with a zero byte appended.
     fn end_key(&mut self) {
         let held = self.held.take();
         self.add(held);
@@ -213,6 +213,7 @@ impl Pass {
 
     /// Visits a chunk of the current key, from its newest posting, and moves past it.
     fn visit(&mut self, query: &Query, mut chunk: Chunk) -> IoResult<()> {
+        // The index stores only the start of a very long key, so these postings may belong to several keys. None can be left out.
         let (is_latest, sampling) = if is_cut_off(&self.key) { (false, None) } else { (query.is_latest, query.sampling) };
         let interval_of = |posting: &Posting| sampling.map(|(interval_ms, _)| posting.timestamp.div_euclid(interval_ms.into()));
         let end = self.below.min(if is_latest { self.until } else { self.range.end });
@@ -241,6 +242,7 @@ impl Pass {
         }
     }
 
+    /// Keeps the `kept_count` postings with the lowest offsets, and ends the range at the first one that is dropped.
     fn shorten(&mut self, kept_count: usize) {
         self.range.end = self.postings.select_nth_unstable_by_key(kept_count, |posting| posting.offset).1.offset;
         self.postings.truncate(kept_count);

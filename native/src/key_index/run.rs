@@ -119,11 +119,15 @@ pub struct Extent {
     pub next: Offset,
     /// The log's generation, to which the positions refer.
     pub generation: Generation,
-    /// See `LogView::cleaned_size`.
+    /// The size of the last segment that compaction wrote. It tells apart two passes that got the same generation because a crash
+    /// undid the first.
     pub cleaned_size: u64,
-    /// An offset and the leader epoch before it. It is above `next` if later markers have decided the run's transactions.
+    /// An offset, and the leader epoch of the record before it. The run is valid only while the log still has that epoch there,
+    /// which detects a truncation. The offset may be above `next` if the run has transactional records, because markers after the
+    /// run decide whether those were aborted.
     pub depends_on: (Offset, i32),
-    /// The segment and the position of the batch that has `next`.
+    /// Where the next run starts to read the log: the base offset of a segment, and the position in it of the batch that has
+    /// `next`.
     pub resume_at: (Offset, u64),
 }
 
@@ -277,7 +281,8 @@ impl<'runs> Merged<'runs> {
     }
 }
 
-/// The greatest input has the lowest key, and among those the newest run.
+/// `BinaryHeap` yields its greatest element first. So the input with the lowest key counts as greatest, and among those the one
+/// of the newest run.
 impl Ord for Input<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
         other.cursor.key().cmp(self.cursor.key()).then_with(|| self.run.extent.base.cmp(&other.run.extent.base))

@@ -5,6 +5,9 @@
 //! Say the plan has postings at 12, 37 and 80, and the bytes at 80 fail their CRC. The page then has the first two records, and
 //! ends at 80. A select from 80 returns `Found::Nothing`, and the caller reads the log there. Any other record that cannot be
 //! read by its posting is handled in the same way, such as one that is too large, or that compaction has moved.
+//!
+//! The index consists of files called *runs*. Making a plan takes a *pass* over them, which may need several selects. A query
+//! with *sampling* wants only each key's first record in each time interval.
 
 use super::files::{DAMAGED, Disk, FileReader};
 use super::log_view::LogView;
@@ -35,7 +38,7 @@ pub struct Selected {
     pub indexed: Range<Offset>,
     /// Compaction may have removed tombstones below this offset.
     pub purged_below: Offset,
-    /// See `Partition::replaced_below`.
+    /// Every record for whose sake compaction may have removed an older one of its key is below this offset.
     pub replaced_below: Offset,
 }
 
@@ -70,7 +73,8 @@ impl Source<'_> {
         // After a restart, the high watermark can be below the end of the index for a while.
         let until = range.end.min(indexed.end).min(self.log.end);
         let is_covered = (indexed.start.max(self.log.earliest)..until).contains(&from);
-        // Compaction may have removed the record that an outdated run takes for the first of its interval.
+        // Runs that were written before a compaction may still list a removed record as the first of its interval, and so hide
+        // the one that is first now. Sampling only allows leaving records out, so it is safe to turn it off.
         let query = Query { sampling: query.sampling.filter(|_| !self.is_outdated()), ..query.clone() };
         let found = is_covered.then(|| self.find(disk, query, from..until, size_max)).flatten();
         let found = found.unwrap_or(Found::Nothing { is_isolated: false });
@@ -94,7 +98,8 @@ impl Source<'_> {
                 let stage = pass.step(disk, self.runs, &query).ok()?;
                 let plan = stage.plan().cloned();
                 let is_cheap = is_new && plan.is_some() && disk.read_size < CHEAP_READ_BLOCKS_MAX * limits.block_size as u64;
-                // With sampling, a new plan for the next page would start every key's interval again.
+                // A plan with sampling is cached even if it is cheap. A new plan for the next page would not know which intervals
+                // already had a record on this page, and would return a second one for them.
                 let is_needed = !is_cheap || query.sampling.is_some();
                 let entry = Entry { version, query, owner, stage, is_cheap, read_from: from, used_ms: self.now_ms };
                 let is_kept = is_needed && lock(plans).insert(entry, *limits);

@@ -43,7 +43,8 @@ pub fn continuation(leader: &LeaderLog<'_>, follower: &Open) -> Continuation {
     let matched = divergence.map(|offset| Offset(offset as u64)).filter(|end| *end >= leader.log_start.max(follower.log_start));
     let is_behind_purge = follower.log_end < leader.purged_below && follower.epochs.latest().is_some();
     match matched {
-        // This comes before a rebuild, so that a rebuild drops only records that the leader has.
+        // A log that needs both is truncated first, and rebuilt after its next `Open`. A truncation saves a copy of the records
+        // that may have been acknowledged, and the rebuild then drops only records that the leader has.
         Some(end) if end < follower.log_end => Continuation::Truncate(end),
         Some(_) if is_behind_purge && !leader.has_counted_follower => Continuation::Rebuild(restart_offset(leader, follower)),
         Some(_) => Continuation::Stream,

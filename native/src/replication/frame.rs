@@ -31,7 +31,8 @@
 //! have a replica. `Appended` may have the flags `BUFFERED` and `DUPLICATE`.
 //!
 //! Kinds 11 and 12 bring new batches to the subscribers of a node without a replica (`fast_path/served_feeds.rs`). A `Fetch` may
-//! have the flag `COMMITTED`. With only an id, a `Fetch` cancels and a `Fetched` refuses.
+//! have the flag `COMMITTED`. A `Fetch` that has only an id cancels the earlier one with that id. A `Fetched` that has only an id
+//! means that the leader refuses the request.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -108,7 +109,8 @@ pub struct FollowerTerms {
 pub struct LeaderOffsets {
     pub high_watermark: Offset,
     pub log_start: Offset,
-    /// See `ReplicaStatus::held_by_all`.
+    /// The offset below which every replica, in sync or not, is known to have the log. Compaction removes tombstones only below
+    /// it.
     pub held_by_all: Offset,
 }
 
@@ -418,7 +420,8 @@ fn decode_open(flags: u16, body: &mut FieldReader<'_>) -> Option<Open> {
     while body.left() > 0 {
         let (count, epoch, start) = (epochs.entries().len(), epoch(body)?, offset(body)?);
         epochs.assign(epoch, start.signed()).ok()?;
-        // The history grows only if both the epoch and the offset ascend.
+        // `assign` ignores a repeated epoch, and replaces an entry that has the same offset. So if the count is unchanged, the
+        // entries did not ascend strictly.
         if epochs.entries().len() == count || count == EPOCHS_MAX || start > log_end {
             return None;
         }

@@ -10,6 +10,10 @@
 //!
 //! The follower may never have seen that batch, or the close. It finds out when it sends a `Ping`, which a shard does on its idle
 //! links in rotation.
+//!
+//! A link also carries the requests that a node *forwards* to a leader for its own clients: `Append` for a batch to store, and
+//! `Fetch` for the new batches that its subscribers wait for. Their responses come from the leader's *fast path*, the native code
+//! that serves clients. The *outbox* is the link's queue of bytes to send.
 
 use super::frame::{Frame, FrameError, HEADER_SIZE};
 use super::inbox::{Frames, Inbox};
@@ -92,8 +96,9 @@ pub struct Link {
     pub peer: Peer,
     pub socket: SocketId,
     pub outbox: Outbox,
-    /// `Append` and `Fetch` frames that wait outside the outbox, so that an `Ack` overtakes them. The forwarder's window and the
-    /// number of feeds bound them.
+    /// `Append` and `Fetch` frames that wait outside the outbox, so that an `Ack` overtakes them. The queue needs no limit of its
+    /// own: `fast_path/forwarder.rs` limits the appends in flight, and the fetches are bounded by the number of partitions that
+    /// this node reads for subscribers.
     pub appends: VecDeque<Frame>,
     /// `Append` frames received that have no response yet.
     pub unanswered_count: usize,
@@ -119,7 +124,7 @@ enum Expecting {
     Response,
     /// A check has found the response missing at this time.
     Since(u64),
-    /// The same, after the owner has been told.
+    /// The same, after `Notice::LinkOverdue` has been reported.
     Overdue(u64),
 }
 
@@ -220,9 +225,10 @@ impl Link {
     pub fn check_liveness<S>(&mut self, cx: &mut Context<'_, S>, is_ping_due: bool) -> Result<(), LinkError> {
         let ReplicationSettings { heartbeat_ms, silence_ms, .. } = *cx.settings;
         self.expecting = match self.expecting {
-            // Input that waits for memory is not the peer's fault.
+            // The socket has input that was not read, because no memory was free to receive it. So the peer is not silent.
             _ if self.is_readable => Expecting::Nothing,
-            // A full socket sends nothing that could start the wait.
+            // An idle link expects nothing. A link whose socket is full goes on to the next arm: it cannot send, so nothing else
+            // would start the timeout, although the peer may be gone.
             Expecting::Nothing if !self.is_blocked => Expecting::Nothing,
             Expecting::Nothing | Expecting::Response => Expecting::Since(cx.now_ms),
             Expecting::Since(since_ms) | Expecting::Overdue(since_ms) if cx.now_ms + heartbeat_ms >= since_ms + silence_ms => {

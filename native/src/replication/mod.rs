@@ -17,6 +17,10 @@
 //! This module only moves batches and offsets. Roles, the high watermark and the in-sync replicas belong to the store.
 //!
 //! Runs on the shard's thread. The caller supplies the time and the connected sockets.
+//!
+//! A *shard* is one thread's share of a node's partitions, and the *store* is its storage engine. The links also carry the
+//! batches and fetches that a node *forwards* to a leader for its own clients. The *fast path*, the native code that serves
+//! clients, makes and answers those, and `exchange` passes them on.
 
 pub mod divergence;
 mod follower;
@@ -147,7 +151,8 @@ impl<S: Sockets> Replicator<S> {
         let epoch_of = |node: NodeId| nodes.iter().find(|info| info.node == node).map(|info| info.broker_epoch);
         let previous_epoch = std::mem::replace(&mut self.broker_epoch, epoch_of(own_node));
         let has_registered_again = previous_epoch.is_some() && previous_epoch != self.broker_epoch;
-        // A follower may know of its registration before this node does.
+        // A link is stale only if its peer's broker epoch is lower than the one known here. It may be higher, because a node that
+        // has restarted can connect before this node has learned of its new epoch.
         let is_stale = |peer: &Peer| has_registered_again || epoch_of(peer.node).is_some_and(|epoch| epoch > peer.broker_epoch);
         let (leader, follower, mut cx) = self.parts(store, now);
         leader.close_links(&mut cx, is_stale);
@@ -179,7 +184,8 @@ impl<S: Sockets> Replicator<S> {
         follower.set_leader_shard(&mut cx, id, shard);
     }
 
-    /// The nodes and shards that lead partitions of this shard and have no link yet, in ascending order. The owner dials them.
+    /// The nodes and shards that lead partitions of this shard and have no link yet, in ascending order. The caller dials them,
+    /// and passes each socket to `add_link`.
     pub fn missing_links(&mut self) -> Vec<(NodeId, u32)> {
         self.report.may_lack_links = false;
         self.follower.missing_links()

@@ -34,8 +34,9 @@ pub struct ReceiveMemory {
     free: Vec<Chunk>,
     /// More than half of the memory was in use when a chunk was last needed.
     is_short: bool,
-    /// No batch is being kept, so the limit does not apply. A stalled disk may hold all memory, and the links must go on
-    /// receiving the results of forwarded batches.
+    /// Set while the follower is paused and drops the batches that it receives, so `size_max` does not apply. Earlier batches
+    /// that wait for a stalled disk may hold all memory, but the links must go on receiving: they also carry the leaders'
+    /// responses to the writes that this node forwards for its clients.
     pub is_discarding: bool,
 }
 
@@ -133,7 +134,9 @@ impl ReceiveMemory {
         }
     }
 
-    /// If memory is short, calls `flush` for the batches in the oldest chunks. It returns false for those already written.
+    /// If more than half of the memory is in use, calls `flush` for each partition with batches in the oldest chunks, so that the
+    /// store writes them and the chunks become free. `flush` gets the offset after those batches, and returns false if they are
+    /// already written.
     pub fn flush_oldest(&mut self, mut flush: impl FnMut(u32, Offset) -> bool) {
         if !std::mem::take(&mut self.is_short) {
             return;

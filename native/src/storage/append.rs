@@ -11,6 +11,11 @@
 //!
 //! While a batch waits, later batches of its partition queue behind it, so that a producer's batches stay in order. Other
 //! partitions continue. docs/internals/storage.md describes the rest of the write path.
+//!
+//! A *ring* is a queue in shared memory, through which other threads send batches, one per *slot*. A batch stays in its slot,
+//! which is *pinned* against reuse until the batch is in the write-ahead *journal* and *write-back* has copied it to its segment
+//! file. An *import* is one append of several batches that were copied from another log and keep their offsets. A *decompression
+//! bomb* is a batch that expands to more than 16 times its size, so that it is slow to validate.
 
 mod import;
 mod record_validation;
@@ -61,7 +66,8 @@ const MARKER_SIZE_MAX: u32 = 128;
 /// On a full disk a compacted log rolls at this size, because the cleaner cannot shrink the active segment.
 const FULL_DISK_SEGMENT_SIZE: u64 = 256 << 10;
 
-/// A checkpoint is requested whenever this many more aborted transactions of one partition wait to be spilled.
+/// A checkpoint is requested whenever this many more aborted transactions of one partition are in memory. A checkpoint moves them
+/// to a file.
 const ABORTED_PER_CHECKPOINT: usize = 4096;
 
 /// The low bits of a ring slot's flags give the origin of the append.
@@ -71,9 +77,10 @@ const FLAG_STRICT_MARKER: u32 = 3;
 pub const FLAG_ACKS_LEADER: u32 = 4;
 /// The slot flag of an import. Its payload starts with the expected log end, as a little-endian u64.
 pub const FLAG_IMPORT: u32 = 8;
-/// The slot flag for `PendingAppend::has_valid_records`.
+/// The slot flag which says that the sender has already decoded all records, so that only the header and the CRC need checking.
 pub const FLAG_VALID_RECORDS: u32 = 16;
-/// The slot flags of the two kinds of `KeyCondition`. Their payload also starts with an offset.
+/// The slot flags of a conditional write, which is appended only if its key has not changed: one for each kind of `KeyCondition`.
+/// Their payload also starts with an offset.
 const FLAG_UNCHANGED_FROM: u32 = 32;
 const FLAG_LATEST_AT: u32 = 64;
 
@@ -104,7 +111,9 @@ pub struct Context<'a> {
     pub checkpointer: &'a mut Checkpointer,
 }
 
-/// Bounds the `LatestOffsets` of a shard's partitions. Each of their two generations may take half of `size_max`.
+/// Bounds the memory of the `LatestOffsets` of all partitions: the maps from each key to its latest record, which decide
+/// conditional writes. Each map has a young generation of recently used keys and an old one. All young generations together may
+/// take half of `size_max`, and so may the old ones.
 pub struct LatestOffsetsMemory {
     pub size_max: usize,
     young_size: usize,
@@ -270,7 +279,9 @@ impl AppendPath {
         }
         // Checking here is enough, because a change of role rejects the appends that wait.
         let has_role = match append.origin {
-            // The gateway's view and this role disagree for a moment. The gateway decides again when the client retries.
+            // A read-only partition takes only imports. The gateway, which accepts clients' requests, normally rejects them
+            // itself, but its metadata may lag behind this role for a moment. `NotLeader` makes the client retry, and the gateway
+            // then decides again.
             AppendOrigin::Leader | AppendOrigin::Conditional(_) => state.replica().is_leader() && !state.is_read_only(),
             AppendOrigin::Coordinator | AppendOrigin::StrictMarker => state.replica().is_leader(),
             AppendOrigin::Follower { leader_epoch, .. } => state.replica().is_following_in(leader_epoch),
@@ -407,7 +418,8 @@ impl AppendPath {
         if is_abort && (state.producers().transactions.aborted.recent_count() + 1).is_multiple_of(ABORTED_PER_CHECKPOINT) {
             cx.checkpointer.request();
         }
-        // Only a checkpoint makes the batches after a gap in a `buffered` log recoverable (rule 40).
+        // Recovery scans the unsynced end of a `buffered` log only up to the first gap in its offsets, which it cannot tell from
+        // lost batches. So a batch after a gap survives a crash only once a checkpoint covers it (rule 40).
         if !is_journaled && plan.base > end_before {
             cx.checkpointer.request();
         }
@@ -508,8 +520,8 @@ fn plan(
     now_ms: u64,
     validate_records: impl FnOnce(&BatchHeader, &[u8]) -> Verdict,
 ) -> Result<Plan, Decision> {
-    // The store's size limit applies regardless of topic settings and origin, because recovery searches only that far past
-    // the journal's end.
+    // The store's size limit applies regardless of topic settings and origin. Recovery detects a damaged journal write by finding
+    // intact ones after it, and how far it searches depends on this limit.
     let rules = match append.origin {
         AppendOrigin::Leader | AppendOrigin::Conditional(_) => {
             BatchRules::client(state.config().batch_size_max.min(batch_size_max))
@@ -573,6 +585,9 @@ fn plan(
         if matches!(sequence, SequenceCheck::Accept | SequenceCheck::OutOfOrderSequence { .. }) {
             transaction_rules::check(state, &header, marker, append.origin).map_err(Decision::Rejected)?;
         }
+        // An earlier batch of this producer may have been rejected for a temporary reason, such as a full disk. Until the
+        // producer has resent it, later batches get `PrematureSequence`, which clients simply retry. A sequence error would make
+        // librdkafka start a new epoch and store batches twice.
         let missing = || state.rejected_batches().missing_before(&header, now_ms);
         let gap = |expected| match (header.base_sequence, missing()) {
             (got, Some(Missing { is_abandoned: false, .. })) => AppendError::PrematureSequence { expected, got, leader_epoch },
@@ -584,6 +599,8 @@ fn plan(
                 if let Some(first) = (!is_known).then(missing).flatten() {
                     return rejected(gap(first.base_sequence));
                 }
+                // After a failover, an unknown producer that starts above sequence 0 may have an earlier batch that only the old
+                // leader saw. It is made to retry once, because clients resend their oldest batch first.
                 let may_have_failed_over = || state.replica().is_replicated() && leader_epoch > 0;
                 if !is_known && may_have_failed_over() && state.rejected_batches().needs_retry(&header) {
                     return rejected(AppendError::PrematureSequence { expected: 0, got: header.base_sequence, leader_epoch });

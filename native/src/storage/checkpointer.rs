@@ -12,6 +12,11 @@
 //! The order matters (durability.md rule 7). If step 2 came before step 1, recovery would skip batches that were only in the page
 //! cache. If step 3 came before step 2, the old record would start replay at writes that have been overwritten. Both would lose
 //! acknowledged batches. docs/internals/storage.md walks through a crash after this checkpoint.
+//!
+//! The *journal* is the write-ahead log that all partitions of this thread share, and *write-back* copies batches to their
+//! segment files. To keep the record small, a checkpoint also *spills* a partition's idle producers and older aborted
+//! transactions: it moves them to files of their own. The *reserve file* holds disk space, and is deleted if the record would not
+//! fit otherwise.
 
 use super::aborted_upkeep::AbortedUpkeep;
 use super::environment::Environment;
@@ -324,14 +329,16 @@ impl Checkpointer {
         let state = cx.partitions.live(handle);
         let log_position = state.positions().syncable();
         state.expire(now.monotonic_ms);
-        // A truncation works on a copy of the producer state, which would not know about these changes.
+        // A running truncation has taken a copy of the producer state, and will replace the state with it. That copy would not
+        // know about files that were spilled or deleted meanwhile, so neither is done now.
         let upkeep = if is_about_to_change { None } else { AbortedUpkeep::plan(cx.env, state) };
         let (changes, producers) = state.log_mut().begin_sync();
         let spill = (!is_about_to_change && spills_producers(cx.env, state))
             .then(|| (state.log_mut().plan_producer_spill(), cx.env.paths.partition(&state.id())));
         cx.env.counters.checkpoint_bytes += spill.as_ref().map_or(0, |(spill, _)| spill.size());
         let from = state.recovery().synced().segment;
-        // A segment that a truncation has emptied has a file to sync. A new one may have none, because the disk is full.
+        // Empty segments are skipped, except after a truncation: the cut that emptied a file must be synced. Those go to
+        // `emptied`, where a missing file is tolerated, because a new segment may have none if the disk is full.
         let was_truncated = changes.has_files;
         let filled = state.segments().iter().filter(|segment| segment.size > 0 || was_truncated);
         let unsynced = filled.filter(|segment| (from..=log_position.segment).contains(&segment.base));
@@ -430,8 +437,8 @@ impl Checkpointer {
         }
         let size = result?;
         for CheckpointedPartition { partition, log_position, truncation_count } in &positions {
-            // Skip partitions truncated in the meantime: replay will reach the truncation and needs the
-            // files from that point on.
+            // Skip a partition that was truncated while the record was being written. The recorded position may lie beyond its
+            // new end, and replay will repeat the truncation and need the files from there on.
             if let Some(state) =
                 cx.partitions.get_mut(*partition).filter(|state| state.recovery().truncation_count() == *truncation_count)
             {

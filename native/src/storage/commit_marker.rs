@@ -1,5 +1,9 @@
-//! Writes a commit marker for the last acknowledged journal write when the journal goes idle (durability.md rule 6). Without
-//! one, recovery could mistake corruption of that write for a torn write.
+//! Decides when the write-ahead journal gets a *commit marker*: an empty write whose header records the previous write as durable
+//! (durability.md rule 6). It is unrelated to a transaction's marker.
+//!
+//! Every write's header does that for earlier writes, so only the last one lacks the proof. If that one were damaged, recovery
+//! would take it for a write that a power cut left incomplete, and silently drop acknowledged batches. So a marker is written
+//! when the journal goes idle, or when the store goes *offline* after a disk failure.
 
 use super::JournalTag;
 use super::environment::Environment;

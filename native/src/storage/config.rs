@@ -1,4 +1,8 @@
 //! Size and timing settings of a store, with the defaults that hardware profiles and tests can override.
+//!
+//! A *store* is the storage engine of one thread's partitions, and a *tick* is one round of its event loop. Batches reach it
+//! through *rings*, queues in shared memory with one batch per *slot*. A batch becomes durable in the write-ahead *journal*, and
+//! is *unwritten* until it is also in its segment file. A *checkpoint* syncs the segments and frees the journal.
 
 use super::BacklogConfig;
 use crate::io::LARGE_PAGE_SIZE;
@@ -37,13 +41,15 @@ pub struct StoreConfig {
     pub checkpoint_age_max_ms: u64,
     /// Size of one read-ahead job: two huge pages.
     pub read_ahead_stride: u64,
-    /// How long the journal must be idle before a commit marker is written for its last write.
+    /// How long the journal must be idle before it gets a commit marker: an empty write that records the previous one as durable,
+    /// so that recovery can tell damage from a torn write.
     pub commit_marker_delay_ms: u64,
     /// Maximum number of acknowledgements that wait for followers. Further ones time out at once.
     pub held_acks_max: usize,
     /// How long a follower may stay behind before it is proposed for removal from the ISR.
     pub replica_lag_max_ms: u64,
-    /// How long a follower may make no progress while another is ahead, before it leaves an ISR that can spare it. 0 is for ever.
+    /// How long a follower may make no progress while another is ahead, before it is removed from the ISR, provided that enough
+    /// other replicas keep up. 0 turns this off.
     pub replica_stall_max_ms: u64,
     /// When a checkpoint moves aborted transactions from memory to a file.
     pub aborted_spill: SpillLimits,

@@ -118,7 +118,8 @@ impl Output {
     }
 }
 
-/// Returns the task that copies the batches from the one that contains `first` to the end of a drained log.
+/// Returns the task that copies the batches from the one that contains `first` to the end of the log. All of the log's batches
+/// must already be in their segment files.
 pub fn keep_tail(files: Files, paths: DataPaths, log: &Partition, first: Offset) -> impl Future<Output = IoResult<()>> + use<> {
     let index = log.segments().index_of(first).unwrap_or(0);
     let next = log.segments().get(index + 1).map_or(log.end(), |next| next.base);
@@ -162,7 +163,7 @@ pub fn keep_segments(
     paths: DataPaths,
     log: &Partition,
 ) -> impl Future<Output = IoResult<()>> + use<> {
-    // A quarantined replica has no list of segments.
+    // List the directory, because a replica that was found corrupt at startup has no list of segments in memory.
     let entries = absent_is_empty(io.list(&paths.partition(&log.id())));
     let (id, leader_epoch) = (log.id(), log.leader_epoch());
     async move {

@@ -31,9 +31,9 @@ pub struct Environment {
     pub backlog: Backlog,
     /// The last number that was issued to identify a transaction's verification (`log/transactions/verifications.rs`).
     pub last_guard: u64,
-    /// See `Store::set_disk_full`.
+    /// The node rejects producers for lack of disk space. The store then preallocates as little as it can.
     pub is_disk_full: bool,
-    /// See `Store::take_lack_of_space`.
+    /// A segment could not grow on the full disk since `Store::take_lack_of_space` was last called.
     pub has_lacked_space: bool,
     /// The disk failure that took the log directory offline. Only `Store::take_offline` sets it, and nothing clears it.
     pub offline: Option<(IoError, OfflineCause)>,

@@ -64,7 +64,8 @@ pub enum Event {
         request_id: RequestId,
         result: Result<ReadBytes, ReadError>,
     },
-    /// The result of a zero-copy read whose evicted pages had to be read and verified again first.
+    /// The result of a read that the caller sends with `sendfile`, if it had to wait until the bytes were verified and in the
+    /// page cache. It comes with a *lease*, which keeps the file from being truncated or deleted.
     FileRegion {
         partition: u32,
         request_id: RequestId,
@@ -102,10 +103,12 @@ pub enum AppendError {
     OutOfOrderSequence {
         expected: i32,
         got: i32,
-        /// Lets the producer see that a deposed leader, which lacks its successor's batches, has judged the sequence.
+        /// The epoch of the leader that checked the sequence. If the producer knows a later one, the error came from a deposed
+        /// leader that lacks its successor's batches.
         leader_epoch: i32,
     },
-    /// Like `OutOfOrderSequence`, behind a batch that was rejected for a temporary reason. Both can be resent as they are.
+    /// The sequence has a gap, but only because an earlier batch of this producer was rejected for a temporary reason. The
+    /// producer can resend both unchanged.
     PrematureSequence {
         expected: i32,
         got: i32,
@@ -143,14 +146,16 @@ pub enum AppendError {
     NotLeader,
     /// The partition does not follow a leader in the epoch that the batch was sent in.
     NotFollower,
-    /// A coordinator's marker has nothing to end in a read-only partition.
+    /// The partition is read-only: it takes only batches imported from another log. A local coordinator's marker is accepted only
+    /// for a producer that wrote here before that.
     ReadOnly,
     /// The log does not end where the leader or the importer expected.
     UnexpectedEnd {
         end: Offset,
         expected: Offset,
     },
-    /// The writer of a conditional batch must read its key again.
+    /// The batch was to be appended only if its key had not changed, and that could not be confirmed. The writer must read the
+    /// key again.
     KeyMayHaveChanged,
     /// There are fewer in-sync replicas than the topic requires.
     NotEnoughReplicas,
@@ -216,7 +221,8 @@ pub struct ReadBytes {
     pub required_size: usize,
     /// The position of the batches in their segment, if they were read from it.
     pub at: FilePosition,
-    /// The generation of the log in which reading these offsets again returns the same bytes.
+    /// The log's generation, which rises with each compaction pass. Reading these offsets again in that generation returns the
+    /// same bytes.
     pub generation: Generation,
 }
 

@@ -11,6 +11,11 @@
 //! At all times some durable checkpoint contains the partition up to its last ownership change: first only the old shard's,
 //! then both, then only the new shard's. Recovery trusts the highest ownership number, regardless of the order in which it
 //! reads the journals, so a crash at any point leaves the partition with one of the two shards.
+//!
+//! A *shard* is one thread's share of the node's partitions, with its own write-ahead journal and its own *checkpoint*, the
+//! stored state from which recovery replays that journal. A partition is *drained* once all its batches are durable and in their
+//! segments. The *fence* entry ends the partition's entries in the old journal. The *adopt* entry starts them in the new one, and
+//! raises the partition's *ownership number* by one.
 
 use super::checkpointer::Checkpointer;
 use super::environment::Environment;
@@ -31,7 +36,8 @@ use std::collections::BTreeMap;
 pub struct Handover {
     pub record: PartitionRecord,
     pub config: LogConfig,
-    /// The record omits the producers that are in their file, and an adoption reads no file.
+    /// The complete state of the idempotent producers. `record` omits the idle ones, which are stored in a file of their own, and
+    /// the new shard adopts the partition without reading any file.
     pub producers: ProducerState,
 }
 
@@ -159,7 +165,8 @@ impl Handovers {
         self.arriving.retain(|(arriving, _)| *arriving != handle);
         let state = partitions.live(handle);
         state.on_move_durable(Transition::Arrived, after.sequence);
-        // If this shard released the partition itself, that record had to stay until now: checkpoints omit an arriving partition.
+        // The partition may be returning to the shard that released it. Its old record had to stay until now, because checkpoints
+        // omit a partition whose adoption is not durable, and some checkpoint must always contain it.
         self.released.remove(&state.id());
         self.unsettled.push((handle, state.id()));
         checkpointer.note_change();

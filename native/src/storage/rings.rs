@@ -1,7 +1,10 @@
-//! Tracks which slots of a shard's input rings are still needed, and releases the rest.
+//! Tracks which slots of a shard's input rings are still needed, and releases the rest. A *ring* is a circular buffer in shared
+//! memory, through which other threads send batches to the shard's thread, one per *slot*.
 //!
-//! A slot is pinned once for its journal write and once for its segment write (durability.md rule 7). The ring's floor
-//! advances up to the oldest pinned slot, but leaves the most recent data in place for readers (see `ring/layout.rs`).
+//! A slot is *pinned* once for its journal write and once for its segment write (durability.md rule 7). Memory below the ring's
+//! *floor* may be reused, so the floor never passes a pinned slot. It also stays behind by the size of the ring's *cache*, so
+//! that consumers can read recent batches from memory. The rest of the ring is its *window*, which limits the slots that wait for
+//! the disk. A ring of 512 MiB with a cache of 448 MiB makes producers wait after 64 MiB (see `ring/layout.rs`).
 //!
 //! A follower receives its batches outside the rings, in memory that other threads cannot read. While a partition has consumers,
 //! its batches are also copied to the *follower ring*, from which they are served like a leader's. Nothing else depends on those
@@ -100,11 +103,12 @@ impl ShardRing {
     /// with the partition and end position of each released slot.
     pub fn reclaim(&mut self, mut dropped: impl FnMut(u32, u64)) {
         self.skip_unpinned();
-        // Moving the floor reads the lease of every thread, so it moves in steps.
+        // Moving the floor means checking the position that each reading thread still uses, so it moves in steps.
         let step = self.reader.window_size() / 2048;
         let kept = self.reader.read_position().saturating_sub(self.reader.window_size() / 2) / step * step;
         self.release(self.unpinned.min(kept), &mut dropped);
-        // A blocked producer gets the whole window, because a claim and its padding may need more than half of it.
+        // A thread is waiting for space to write a slot. Give up the newest half of the window too, because the slot, and the
+        // padding that keeps it from wrapping around the ring's end, may need more than the other half.
         if self.reader.wanted_head().is_some() {
             self.release(self.unpinned, &mut dropped);
         }
@@ -192,7 +196,8 @@ impl Rings {
         }
     }
 
-    /// Releases the slots that are no longer needed, and drops their batches from the partitions' hot lists.
+    /// Releases the slots that are no longer needed, and drops their batches from each partition's list of the batches that can
+    /// be read from ring memory.
     pub fn reclaim(&mut self, partitions: &mut Partitions) {
         for (index, ring) in self.rings.iter_mut().enumerate() {
             ring.reclaim(|partition, end| {

@@ -83,7 +83,8 @@ pub fn assign(
         return Err(StoreError::LeaderEpochUsed { used, given: assignment.leader_epoch });
     }
     let (now_ms, isr_before) = (env.now.monotonic_ms, state.replica().isr_count());
-    // Replication must also learn of the role with which a partition stops being replicated, to end its sessions.
+    // Report the change if the partition was replicated before this assignment. If it has just lost its other replicas, nothing
+    // below reports it, and the replication code would never stop copying it.
     if state.replica().is_replicated() {
         env.replicas.changed.insert(handle);
     }
@@ -174,6 +175,8 @@ pub fn on_log_changed(env: &mut Environment, state: &mut Partition, handle: u32)
 
 /// Call this after a follower's end has changed or become unknown.
 pub fn on_follower_changed(env: &mut Environment, state: &mut Partition, handle: u32) {
+    // Only a compacted topic's status depends on each follower's end: it includes the offset that all replicas hold, below which
+    // tombstones may be removed.
     if state.compaction().config.is_some() {
         env.replicas.changed.insert(handle);
     }

@@ -43,7 +43,8 @@ struct LeaderLink {
     credit_limit: u64,
 }
 
-/// What a follower copies while its disk is full. See `WhenFull` in ts/model/replication.ts.
+/// What a follower copies of a partition while its disk is full: nothing (`Pause`), only new batches (`KeepUp`), or everything
+/// (`CatchUp`). See `WhenFull` in ts/model/replication.ts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WhenFull {
     Pause,
@@ -160,7 +161,7 @@ impl Follower {
             Some(shard) => self.leader_shards.insert(id, shard),
             None => self.leader_shards.remove(&id),
         };
-        // The other states look for their link again by themselves.
+        // Only these two states must be moved to the new shard's link. A partition in any other state calls `open` later anyway.
         let state_of = |handle: &u32| self.partitions.get(handle).map(|followed| &followed.state);
         let has_chosen_link = |handle: &u32| matches!(state_of(handle), Some(State::Open(_) | State::Unlinked));
         if let Some(handle) = cx.store.handle(&id).filter(|handle| before != shard && has_chosen_link(handle)) {
@@ -258,7 +259,8 @@ impl Follower {
         }
     }
 
-    /// Every change of state passes through here, which ends any open session and keeps the indexes in step.
+    /// Every change of state passes through here. It ends any open session, and keeps `sessions`, `unsettled` and `delayed` in
+    /// step with the states.
     fn set_state(&mut self, partition: u32, state: State) {
         let Some(followed) = self.partitions.get_mut(&partition) else { return };
         match std::mem::replace(&mut followed.state, state) {
@@ -415,7 +417,8 @@ impl Follower {
                 }
                 self.truncate(cx, partition, PartitionOp::Reset { to: header.base });
             } else if log.lifecycle().is_paused() && size > 0 {
-                // Batches that wait for an operation would keep the link's credit from every other partition.
+                // An operation on the partition has paused its appends. These batches would wait in memory and use up the credit
+                // that all partitions on the link share. So drop them, and open a new session once the operation is over.
                 self.set_state(partition, State::Unsettled);
             } else if self.is_disk_full
                 && self.when_full.get(&log.id()) == Some(&WhenFull::KeepUp)
@@ -429,7 +432,8 @@ impl Follower {
             self.leader(link).settled_size += size;
             return Ok(());
         };
-        // Recorded even if the frame turns out to be malformed, because the store holds its earlier batches.
+        // The two updates below are made even if the frame turns out to be malformed, because the store already holds the batches
+        // before the bad one.
         let result = session.append(cx, header, buffer, range);
         let (partition, leader_epoch, next) = (session.partition, session.leader_epoch, session.next);
         self.compared_epochs.insert(partition, leader_epoch);

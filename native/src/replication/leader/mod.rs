@@ -29,7 +29,9 @@ use sender::Sender;
 use std::collections::BTreeMap;
 use stream::{Start, Stream};
 
-/// No frame stays in receive memory, so one chunk usually serves all links. Each holds at most one incomplete `Append`.
+/// The size of one chunk of the memory into which the links receive. A leader keeps no frame there after handling it, so one
+/// chunk usually serves all links. Each link holds at most one incomplete frame, and only an `Append`, a client's batch that
+/// another node forwards, can be large.
 const RECEIVE_SIZE: usize = 128 << 10;
 /// Limit on the memory of one link's waiting sessions.
 const WAITING_SIZE_MAX: usize = 32 << 20;
@@ -255,7 +257,9 @@ impl FollowerLink {
             return None;
         }
         let (log_start, log_end) = (status.offsets.log_start, status.offsets.log_end);
-        // A follower with every committed record has missed no tombstone. Any gap beyond its end was imported (rule 48).
+        // A follower whose log ends below `purged_below` may have missed tombstones that compaction has removed here, and must
+        // copy the log again. That is never so for one that can be elected, because it has every committed record. Any gap in the
+        // offsets beyond its end came with batches imported from another log (durability.md rule 48).
         let is_electable = state.replica().is_electable(self.link.peer.node);
         let purged_below = if is_electable { Offset(0) } else { state.compaction().progress.purged_below };
         let has_counted_follower = state.replica().has_counted(self.link.peer.node, open.log_end);

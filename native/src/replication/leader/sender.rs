@@ -52,7 +52,8 @@ pub struct Sender {
     /// Batch bytes sent on this link, and the total that the follower allows.
     sent_size: u64,
     credit_limit: u64,
-    /// Memory that the outbox borrows until the next send.
+    /// The buffers of file reads whose batches are in the outbox. The outbox only points into them, so they are kept until the
+    /// next send.
     borrowed: Vec<ReadBytes>,
     /// Sessions that cannot continue.
     ended: Vec<SessionId>,
@@ -161,6 +162,8 @@ impl Sender {
         if self.offsets_due_ms.is_none_or(|due_ms| due_ms > cx.now_ms) {
             return;
         }
+        // The follower's node has forwarded a client's batch on this link, and waits for the result. Hold the new offsets back,
+        // so that they can travel in one packet with that result.
         if cx.may_defer_offsets && link.unanswered_count > 0 {
             cx.report.has_deferred_offsets = true;
         } else {
@@ -194,7 +197,8 @@ impl Sender {
         let (count, size) = match batches.last() {
             None if can_read => return self.start_read(cx, link.peer, session, frame_size),
             None => return self.awaiting_read.push_back(session),
-            // The follower would close the link, which other partitions share.
+            // The batch is larger than the follower accepts. It would close the link, which other partitions share, so end only
+            // this session.
             Some(last) if last.slice.size() > cx.settings.frame_size.max(stream.terms.batch_size_max as usize) => {
                 let (size, max) = (last.slice.size(), stream.terms.batch_size_max);
                 let reason =
@@ -261,6 +265,7 @@ impl Sender {
                 stream.read = Some(read);
                 self.loaded_count += 1;
             }
+            // The next batch is larger than a frame, so nothing was read. The next read asks for its size.
             Ok(read) if read.required_size > 0 => stream.oversize = read.required_size,
             Ok(_) => return Some(session),
             Err(error) => {

@@ -12,6 +12,10 @@
 //!
 //! A batch that meets a limit waits at the front of its partition's queue, and the waiting partitions take turns. Appends to
 //! other partitions, reads and acknowledgements go on in between.
+//!
+//! A *tick* is one round of the shard thread's event loop. A *decompression bomb* is a batch that expands to more than
+//! `FREE_RATIO` (16) times its size. The budget is 1 MiB per tick. Say a batch of 2 KiB expands to 800 KiB: 32 KiB are free, and
+//! 768 KiB are charged.
 
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::compression::{Compression, check_java_compatible};
@@ -25,7 +29,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 const BUDGET_PER_TICK: i64 = 1 << 20;
-/// After the other thread has validated a decompression bomb, the batches that wait for it count as bombs for this long.
+/// After the other thread has validated a decompression bomb, every partition that waits for that thread counts as delayed by
+/// bombs for this long. `append.rs` rejects such a partition's waiting batches if they pile up.
 const SUSPICION_MS: u64 = 10_000;
 
 pub(super) enum Verdict {
@@ -107,7 +112,9 @@ impl RecordValidator {
                 if is_too_large && size_max == INLINE_SIZE_MAX {
                     return self.awaiting_thread.defer(partition);
                 }
-                // A small batch can also fail after a whole zstd block, and then has to wait for the budget just the same.
+                // With the budget used up, the scan had only `free_size` bytes. It can fail with an error other than "too large"
+                // after it has decompressed more than that, because zstd decodes a whole block at once. Such a batch also waits
+                // for the budget.
                 if is_too_large || (size_max < INLINE_SIZE_MAX && result.is_err() && cost > free_size) {
                     return self.awaiting_budget.defer(partition);
                 }

@@ -108,12 +108,14 @@ fn start_reservation(cx: &mut Context<'_>, handle: u32, base: Offset, end: FileP
         };
         let file = open.or(opened).expect("the file was either already open or just opened");
         let reserved = files.call(Op::Allocate { file, position: position.0, size: end - position }).await;
-        // `opened` returns the file whether it was leased from the cache or newly opened. The handler tells the two
-        // cases apart.
+        // `opened` is set whether the file came from the cache of open files or was opened here. `AppendPath::space_prepared`
+        // tells the two cases apart, and adds a new file to the cache.
         TaskResult::SpacePrepared { partition: handle, base, opened: Some(file), result: reserved.map(|_| end) }
     });
 }
 
+/// The position up to which to preallocate: about one step beyond `until`. It stops at the segment's size limit, unless `until`
+/// itself lies beyond that.
 fn reserve_end(active: &Segment, until: FilePosition, step_max: u64, segment_size_max: u64) -> FilePosition {
     let step = active.size.clamp(RESERVE_MIN, step_max);
     // Each preallocation may be a separate extent on disk, and ext4 reads a huge page that spans two extents block by block.

@@ -12,7 +12,9 @@ use crate::storage::rings::Rings;
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{AppendError, Event, JournalTag, NO_REQUEST_ID, roles};
 
-/// Passes on the duplicates whose original batch is durable here. Like any append, they then wait for their guarantee (rule 14).
+/// A *duplicate* is an idempotent producer's retry of a batch that is already in the log. This takes those whose original is now
+/// durable on this node, and acknowledges them like any append: with `acks=all`, once the high watermark has passed the original
+/// (rule 14).
 pub fn ack_duplicates(env: &mut Environment, partitions: &mut Partitions, partition: u32) {
     let state = partitions.live(partition);
     if state.has_duplicates() {
@@ -58,7 +60,8 @@ pub fn reject_from(
     reject(env, rings, partition, append, error);
 }
 
-/// Records a batch that its producer will resend. The producer has already sent later ones.
+/// Remembers an idempotent producer's batch that was rejected for a temporary reason. The producer will resend it, but may have
+/// later batches in flight, which must not be stored before it.
 fn record_rejection(env: &Environment, rejected: &mut RejectedBatches, append: &PendingAppend, error: &AppendError) {
     use AppendError::{Damaged, NoSpace, NotEnoughReplicas, NotLeader, OutOfFiles, PrematureSequence, TooManyTransactions};
     let header = BatchHeader::parse(append.slice.bytes()).ok().filter(BatchHeader::has_producer);
@@ -87,8 +90,8 @@ pub fn reject_all_waiting(env: &mut Environment, partitions: &mut Partitions, ri
     }
 }
 
-/// Rejects every unacknowledged append as unconfirmed. It gets no other response later, although it may still become
-/// durable.
+/// Called after a disk failure. Rejects every append that has an offset but is not durable yet as `Unconfirmed`, which means that
+/// its outcome is unknown. It gets no other response later, although it may still become durable.
 pub fn reject_unconfirmed(env: &mut Environment, partitions: &mut Partitions, journal: &Journal<JournalTag>) {
     let journaled = journal.pending().filter_map(|tag| match tag {
         JournalTag::Batch { partition, ack, .. } => Some((*partition, ack.request_id)),
@@ -100,7 +103,7 @@ pub fn reject_unconfirmed(env: &mut Environment, partitions: &mut Partitions, jo
         let pending_acks = state.log_mut().write_queue().take_acks().chain(duplicates);
         unconfirmed.extend(pending_acks.map(|ack| (handle, ack.request_id)));
     }
-    // Only the last batch of an import has a response.
+    // An import appends several batches for one request. All but the last have `NO_REQUEST_ID`, and get no response.
     unconfirmed.retain(|(_, request_id)| *request_id != NO_REQUEST_ID);
     let rejected = |(partition, request_id)| Event::Rejected { partition, request_id, error: AppendError::Unconfirmed };
     env.events.extend(unconfirmed.into_iter().map(rejected));

@@ -4,6 +4,8 @@
 //! transaction is accepted only once its coordinator has *verified* that the transaction includes this partition (KIP-890). A
 //! *strict* marker is one of transaction version 2, in which the producer's epoch rises with every transaction. It carries the
 //! new epoch: the marker with epoch 6 ends the transaction that was written in epoch 5.
+//!
+//! A *read-only* partition rejects producers, and takes only batches *imported* from another log, with that log's transactions.
 
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
@@ -96,13 +98,16 @@ pub fn on_appended(
     let Some(Marker { is_commit, .. }) = marker else {
         return verifications.void(producer_id, producer_epoch);
     };
-    // The next transaction may be verified before a strict marker arrives. It has the marker's epoch.
+    // A marker voids its producer's verifications. But the next transaction may be verified before a strict marker arrives, and
+    // has the marker's epoch. So a strict marker voids only those of lower epochs.
     let is_next_spared = origin == AppendOrigin::StrictMarker && producer_epoch < i16::MAX;
     verifications.void(producer_id, if is_next_spared { producer_epoch - 1 } else { i16::MAX });
     env.events.push(Event::MarkerAppended { partition, offset: header.base(), producer_id, producer_epoch, is_commit });
 }
 
-/// See `Store::begin_verification`.
+/// Call this before asking the coordinator about a producer's transaction. Returns `None` if the producer may write already.
+/// Otherwise returns a *guard*, a number that must accompany the coordinator's answer. A marker that is appended meanwhile voids
+/// the guard, so that a late answer cannot reopen a transaction that has ended.
 pub fn begin_verification(
     env: &mut Environment,
     state: &mut Partition,
@@ -110,7 +115,8 @@ pub fn begin_verification(
     base_sequence: i32,
 ) -> Result<Option<u64>, AppendError> {
     let now_ms = env.now.monotonic_ms;
-    // If this batch fails its verification and the next one passes, that must not become the producer's first.
+    // Say an unknown producer sends sequences 0 and 1, and only the first fails its verification. An unknown producer may start
+    // at any sequence, so 1 would be stored and 0 lost. Recording 0 as missing makes 1 wait until 0 is stored.
     if base_sequence >= 0 && !state.producers().contains(producer.0) {
         state.rejected_batches_mut().record(producer, base_sequence, now_ms);
     }

@@ -83,7 +83,8 @@ fn remove_due(cx: &mut Context<'_>, handle: u32, now_ms: u64) {
     }
 }
 
-/// Whether nothing needs the file any more. If something does, this asks for the missing checkpoint or recalls the leases.
+/// Whether nothing needs the file any more. If a checkpoint record still lists it, this requests another checkpoint. If
+/// connections hold ranges of it for `sendfile`, this asks them to release those.
 fn try_free(cx: &mut Context<'_>, key: FileKey, replaced: &ReplacedSegment) -> bool {
     if cx.env.counters.checkpoints < replaced.unreferenced_after {
         if !cx.checkpointer.is_running() {

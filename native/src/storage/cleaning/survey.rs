@@ -4,6 +4,8 @@
 //!   log start ....... first dirty ....... cleanable end ....... log end
 //!             clean                dirty             uncleanable
 //! ```
+//!
+//! To *clean* is to compact. The *dirty* part has not been compacted yet, and one run of the cleaner is a *pass*.
 
 use super::plan::DirtyLog;
 use crate::storage::log::compaction::CompactionConfig;
@@ -15,10 +17,11 @@ pub fn first_dirty(state: &Partition) -> Offset {
     state.compaction().progress.cleaned_to.max(state.log_start())
 }
 
-/// The segments that a pass may replace, each with the base offset of the following one (durability.md rule 37). There are
-/// none unless they cover everything that was cleaned before, which a new replica's high watermark may not.
+/// The segments that a pass may replace, each with the base offset of the following one (durability.md rule 37). The list is
+/// empty if it would end below the first dirty offset, which can happen while the replica's high watermark is still too low.
 pub fn cleanable(state: &Partition, config: &CompactionConfig, expiry_ms: Option<i64>) -> Vec<(Segment, Offset)> {
-    // A pass both applies and sets the times at which tombstones are removed.
+    // `expiry_ms` is the wall-clock time, or `None` while the node does not trust its clock. A pass needs the clock, because it
+    // sets the times at which tombstones may be removed, and removes those that are due.
     let Some(wall_ms) = expiry_ms else { return Vec::new() };
     let bound = state.last_stable().min(state.recovery().checkpointed().segment);
     let young_from = wall_ms.saturating_sub_unsigned(config.lag_min_ms);

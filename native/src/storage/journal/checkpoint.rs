@@ -2,6 +2,9 @@
 //! point.
 //!
 //! Journal space is freed only after a checkpoint that no longer needs it is durable (durability.md rule 7).
+//!
+//! A *shard* is one thread's share of the node's partitions, with one write-ahead *journal*. An *incarnation* is one run of the
+//! data directory, from one recovery to the next.
 
 use super::header::Incarnation;
 use crate::storage::types::Sequence;
@@ -16,7 +19,7 @@ pub struct Checkpoint {
     /// Position and number of the journal write at which replay starts.
     pub position: u64,
     pub number: u64,
-    /// The next unused shard sequence at the time of the checkpoint.
+    /// The number that the journal's next entry would have got at the time of the checkpoint.
     pub sequence_next: Sequence,
     pub partitions: Vec<PartitionRecord>,
 }

@@ -9,6 +9,9 @@
 //! The *ownership number* rises each time that the partition moves to another shard, and so to another journal. It tells recovery
 //! which of two journals has the partition's later entries.
 //!
+//! A partition's *durability* is `fsync`, with every batch in the journal, or `buffered`, with only its other operations there. A
+//! *shard* is one thread's share of the node's partitions, and has one journal.
+//!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::protocol::records::crc32c::crc32c;
@@ -68,7 +71,7 @@ pub struct Entry {
     pub is_direct_append: bool,
     /// Position of the batch or its descriptor, relative to the start of the journal write.
     pub payload_position: u32,
-    /// The shard sequence, assigned when the entry is appended. One counter covers all rings of the shard.
+    /// The entry's number among all entries of this journal, assigned when it is queued.
     pub sequence: Sequence,
     pub partition: PartitionId,
     pub leader_epoch: i32,

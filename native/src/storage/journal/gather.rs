@@ -8,6 +8,10 @@
 //!   ring memory   ....|..xxxxxxx|xxxxxxxxx|xxxx.....|       | = block boundary, x = batches of this write
 //!   written as         [ copy  ][ in place ][ copy  ]       offsets within a block are preserved
 //! ```
+//!
+//! A *group commit* writes many batches to the write-ahead journal at once, with direct I/O, which takes only whole aligned
+//! blocks. The batches lie in a *ring*: a circular buffer in shared memory, in which each has a *slot* with a small header. Other
+//! threads may be filling the neighboring slots, and the store *stamps* a batch there by writing its offset into it.
 
 use crate::io::{AlignedBuffer, BLOCK_SIZE, SharedSlice};
 

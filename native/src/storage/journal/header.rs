@@ -1,4 +1,6 @@
-//! The header blocks of a journal write: its incarnation, position and number, and all of its entries.
+//! Encodes and decodes the header blocks that start each write to the write-ahead journal. They hold the write's position and
+//! number, and its *entries*, one for each batch or partition operation. They also name the *incarnation*: one run of the data
+//! directory, from one recovery to the next. The journal file is circular, so old headers remain in it.
 //!
 //! ```text
 //! block k of a journal write, 4096 bytes:
@@ -35,8 +37,8 @@ pub struct JournalWriteHeader {
     pub incarnation: Incarnation,
     pub position: u64,
     pub number: u64,
-    /// All journal writes up to this number are known to be durable. This acts as a commit marker for them, which lets
-    /// recovery distinguish a torn tail from corruption.
+    /// All journal writes up to this number are known to be durable. If recovery finds one of them damaged, that is corruption,
+    /// and not a write that a power cut left incomplete.
     pub durable: u64,
     /// Size of the header blocks plus payload in bytes. Always a whole number of blocks.
     pub size: u64,
@@ -119,7 +121,7 @@ fn block_checksum(block: &[u8]) -> u32 {
 pub fn decode_block(block: &[u8], position: u64, incarnation: &Incarnation) -> Option<HeaderBlock> {
     let block = block.get(..BLOCK_SIZE)?;
     let mut fields = FieldReader::new(block);
-    // Do the cheap comparisons first, because recovery tries every block of a window.
+    // Do the cheap comparisons first, because recovery tries every block of a large range when it searches for later writes.
     if fields.u32()? != MAGIC || fields.u16()? != FORMAT {
         return None;
     }

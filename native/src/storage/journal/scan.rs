@@ -1,5 +1,12 @@
 //! Scans a journal during recovery. It returns the longest sequence of intact journal writes from the checkpoint's position,
 //! and verifies that no acknowledged write lies beyond its end (durability.md rules 4 and 6).
+//!
+//! The *journal* is a circular write-ahead log of numbered writes. Each write's header names the *incarnation*, the run of the
+//! node that wrote it, and the highest write that was durable by then. Say write 41 is invalid. If a later write records 41 as
+//! durable, it was acknowledged, and the journal is corrupt. Otherwise a crash tore it, and the log ends at 40.
+//!
+//! A *direct append* is a batch that was written straight to its segment file. The journal holds only a *descriptor* of it, with
+//! its position and header. A *window* is the part of the file that is in memory.
 
 use super::direct_append::DirectAppendDescriptor;
 use super::entry::{Entry, EntryKind};
@@ -198,7 +205,8 @@ impl Scanner {
                 if later_write > self.number && found.header.durable >= self.number {
                     return Err(ScanError::Corrupt { number: self.number, position: self.position, later_write });
                 }
-                // A later write sits where the missing one should be, so that write's space had already been freed.
+                // The very first write that the checkpoint names has been overwritten by a later one. So a newer checkpoint had
+                // freed its space, and this checkpoint is too old to replay from.
                 if later_write > self.number && self.number == self.start.number && position == self.start.position {
                     return Err(ScanError::Corrupt { number: self.number, position, later_write });
                 }

@@ -47,7 +47,7 @@ pub struct JournalSpace {
     live: VecDeque<Extent>,
     /// Total size of `live`. It is cached because there can be thousands of writes and every tick needs it.
     live_size: u64,
-    /// The file is pre-written up to this position. Journal writes never go beyond it.
+    /// The file has been filled with zeros up to this position, ahead of use. Journal writes never go beyond it.
     pub written_end: u64,
 }
 

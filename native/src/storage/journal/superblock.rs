@@ -1,4 +1,5 @@
-//! The superblock of a data directory. It records the current incarnation and the locations of its journals.
+//! The superblock of a data directory. It names the current *incarnation*, which is one run of the directory from one recovery to
+//! the next, and lists that run's write-ahead journals.
 //!
 //! Writing it is the atomic step that completes recovery. A crash before that repeats the whole recovery from the old
 //! incarnation's journals and checkpoints. After it, those are obsolete (durability.md rule 4).

@@ -1,4 +1,5 @@
-//! Memory owned by journal writes: header blocks, edge blocks, and full copies of small writes.
+//! Memory owned by writes to the write-ahead journal: header blocks, edge blocks, and full copies of small (*packed*) writes. An
+//! *edge block* is the copy of a block that a batch shares with unrelated bytes, which another thread may still change.
 //!
 //! A small write is copied into one of a few reusable slots, so that the device sees one contiguous range instead of one per
 //! batch (decision 0037). A large write references its batches in place and needs a

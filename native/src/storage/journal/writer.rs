@@ -14,6 +14,10 @@
 //!
 //! A *tag* is the caller's value for an entry, which `next_acknowledged` returns once the entry is durable. Payloads stay in the
 //! caller's memory, which must remain pinned until then. The journal runs on the shard thread, and owns its file and its buffers.
+//!
+//! A *direct append* writes a partition's batches straight to their segment and syncs it, so that the journal write holds only
+//! their positions and headers. That write is durable once both have completed. A *standing backlog* (`is_backlogged`) means that
+//! the drive's bandwidth has been the limit for much of the recent time.
 
 use super::entry::{Entry, EntryKind};
 use super::group::Group;
@@ -255,7 +259,9 @@ impl<T> Journal<T> {
         if self.in_flight.is_empty() {
             return true;
         }
-        // An oversize write is never in flight together with another, which keeps recovery's search window small (rule 6).
+        // A write is *exclusive* if its single batch makes it larger than `write_size_max`. It is never in flight together with
+        // another. Recovery searches past the last intact write as far as the bytes that can be in flight, and this keeps that
+        // distance small (rule 6).
         if self.is_exclusive(group) || self.in_flight.iter().any(|write| write.is_exclusive) {
             return false;
         }
@@ -335,7 +341,8 @@ impl<T> Journal<T> {
         extent.number
     }
 
-    /// Assembles the write's memory. A small write is copied entirely; a large one copies only its edge blocks.
+    /// Assembles the write's memory. A small write is copied entirely. A large one refers to the batches where they are, and
+    /// copies only the blocks that they share with unrelated bytes.
     fn gather(&mut self, group: &Group<T>) -> Gathered {
         if group.is_packed() { self.pack(group) } else { self.gather_in_place(group) }
     }
@@ -438,15 +445,17 @@ impl<T> Journal<T> {
         }
     }
 
-    /// Whether a commit marker is due: nothing is in flight, the last write with entries is unmarked, and there is space.
+    /// Whether a commit marker is due: nothing is in flight, no header records the last write with entries as durable, and there
+    /// is space.
     #[must_use]
     pub fn needs_commit_marker(&self) -> bool {
         let is_new = self.in_flight.is_empty() && self.failed.is_none() && self.durable_with_entries > self.marked_durable;
         is_new && self.space.position_for(Group::<T>::default().size() as u64).is_some()
     }
 
-    /// Extends the pre-written region of the file ahead of need, one step at a time. Under a standing backlog the zeros take
-    /// bandwidth from the records, so the file stays only half a step ahead, and not twice as large as its contents.
+    /// Grows the file ahead of need, by filling one more step with zeros. Normally that starts when less than half of the file is
+    /// free. Under a standing backlog the zeros take bandwidth from the records, so it starts only when less than half a step is
+    /// free.
     pub fn extend(&mut self, io: &mut dyn Io, is_backlogged: bool) {
         let free_size_min = if is_backlogged { self.config.step.min(self.space.written_end) } else { self.space.written_end } / 2;
         let is_due = self.is_starved() || self.space.live_size() + free_size_min > self.space.written_end;

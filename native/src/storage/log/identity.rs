@@ -12,6 +12,7 @@ pub struct Identity {
     pub partition: PartitionId,
     /// The durability the partition was created with. Later changes are stored in the journal and the checkpoint.
     pub durability: Durability,
+    /// The partition's first ownership number. That number rises each time the partition moves to another thread's journal.
     pub ownership: u64,
 }
 

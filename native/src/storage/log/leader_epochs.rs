@@ -12,8 +12,9 @@ const MAGIC: [u8; 4] = *b"MREP";
 const VERSION: u16 = 1;
 const ENTRY_SIZE: usize = 12;
 
-/// The controller sets this bit in the leader epochs of a read-only partition, and in no others. Every batch therefore shows
-/// whether it was imported, on any replica and during recovery (durability.md rule 47). See ts/model/read-only.ts.
+/// A read-only partition rejects producers, and takes only batches *imported* from another log. The controller sets this bit in
+/// the leader epochs of such a partition, and in no others. Every batch therefore shows whether it was imported, on any replica
+/// and during recovery (durability.md rule 47). See ts/model/read-only.ts.
 pub const READ_ONLY_EPOCH_BIT: i32 = 1 << 22;
 
 #[must_use]

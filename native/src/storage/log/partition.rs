@@ -3,6 +3,10 @@
 //! A `Partition` joins the replica's log (`LocalLog`) with its role (`Replica`) and its `Lifecycle`, and holds the appends that
 //! are not in the log yet. Each part asserts its own invariants. The operations here are those that concern several parts.
 //!
+//! A *shard* is one thread's share of the node's partitions, and the *store* is its storage engine. A partition can *move* to
+//! another shard of the node: the old one *releases* it, and the new one *adopts* it. An *entry* is a record in the shard's
+//! write-ahead journal. A *duplicate* is an idempotent producer's retry of a batch that is already in the log.
+//!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 mod batches;
@@ -47,7 +51,7 @@ pub struct Partition {
     verifications: Verifications,
     /// The offset of each key's latest record. It exists only while this replica leads and is asked about its keys.
     latest_offsets: Option<Box<LatestOffsets>>,
-    /// No plain record and no commit marker is at or above this offset.
+    /// The offset after the last commit marker or non-transactional batch, or an upper bound on it.
     committed_end: Offset,
     /// The leader's high watermark when this replica last copied records from below it. The leader may have compacted those
     /// records, which `replaced_below` has to allow for.
@@ -73,7 +77,8 @@ impl Deref for Partition {
 pub struct Readers {
     /// A read or search is parked until a segment write or a partition operation finishes, so the next write is awaited.
     pub has_parked_requests: bool,
-    /// Number of readers outside the fast path that wait for the high watermark.
+    /// The number of readers that wait for the high watermark, apart from those of the *fast path*: the native code that serves
+    /// clients without TypeScript.
     pub watchers_count: u32,
     /// Whether the fast path of some thread pushes the partition to subscribers, or serves fetches from this follower.
     pub has_tail_readers: bool,
@@ -173,7 +178,7 @@ impl Partition {
         self.replica.leader_epoch()
     }
 
-    /// Whether the partition accepts imports instead of producers' batches.
+    /// Whether the partition rejects producers, and accepts only imports: batches copied from another log, with their offsets.
     #[must_use]
     pub fn is_read_only(&self) -> bool {
         is_read_only_epoch(self.leader_epoch())
@@ -341,15 +346,15 @@ impl Partition {
         self.log.append(batch)
     }
 
-    /// Called on a follower before it appends batches from `base` on. The leader's cleaner has used no record at or above its high
-    /// watermark.
+    /// Called on a follower before it appends batches from `base` on. The leader may have compacted them, but only for the sake
+    /// of newer records below its high watermark. This notes that bound for `replaced_below`.
     pub fn before_copy(&mut self, base: Offset, leader_high_watermark: Offset) {
         if base < leader_high_watermark && self.compaction().config.is_some() {
             self.copied_below = leader_high_watermark;
         }
     }
 
-    /// Only a leader may use this. The first call starts the map.
+    /// The map from each key to its latest record. The first call creates it. Only a leader may use this.
     pub fn latest_offsets(&mut self) -> &mut LatestOffsets {
         let end = self.end();
         self.latest_offsets.get_or_insert_with(|| Box::new(LatestOffsets::new(end)))
@@ -390,7 +395,9 @@ impl Partition {
         if self.replica.is_new_role(node, assignment) {
             let is_unused = self.leader_epoch_used() < assignment.leader_epoch;
             assert!(is_unused || assignment.leader != node, "a leader epoch is used only once (rule 15)");
-            // Another leader may end the transactions, and its markers would not void these.
+            // A verification is the coordinator's confirmation that a producer may open a transaction here (KIP-890), and
+            // appending the transaction's marker as leader voids it. Under another leader that would not happen, so drop them
+            // all.
             self.verifications.clear();
             self.latest_offsets = None;
         }

@@ -24,6 +24,9 @@
 //! - **Imported batches** carry the producer ids of another log. They open and end transactions, but record no producer.
 //! - **Cost**: a snapshot visits only the producers that have changed since they were last written to the partition's file of
 //!   producers (`file.rs`). Every change goes through `ProducerTable`, which keeps track of them.
+//!
+//! A *visitor* is a client with a limited token, typically a web page, which the node does not trust. A *snapshot* is this state,
+//! encoded for a checkpoint. An *imported* batch was copied from another log into a read-only partition.
 
 pub mod file;
 pub mod snapshot;
@@ -277,8 +280,9 @@ impl ProducerState {
         self.transactions.aborted = aborted;
     }
 
-    /// Prepares this state for a replay of the log that rebuilds an inexact state. `aborted` is the index of that state, and
-    /// is valid below `valid_below`. Pass the result to `end_rebuild`.
+    /// Prepares this state for a replay of the log, which is needed after `Truncated::NeedsReplay` or the loss of a file.
+    /// `aborted` is the list of aborted transactions from the state that is being replaced. It is still right below
+    /// `valid_below`, so the replay collects only later ones. Pass the result to `end_rebuild`, which joins the two.
     #[must_use]
     pub fn begin_rebuild(&mut self, mut aborted: AbortedIndex, valid_below: Offset) -> AbortedIndex {
         aborted.truncate_to(valid_below);
@@ -459,7 +463,8 @@ impl ProducerState {
         self.transactions.open_of(producer.id).is_none()
     }
 
-    /// Makes a visitor that has used up its places give up its least recent producer for `new_id`.
+    /// Evicts the least recent producer of the visitor that `new_id` belongs to, if that visitor already has
+    /// `VISITOR_PRODUCERS_MAX` and the table is at least a quarter full.
     fn evict_from_same_visitor(&mut self, new_id: i64) {
         if new_id < VISITOR_ID_MIN || self.producers.len() < self.count_max / 4 {
             return;

@@ -8,6 +8,9 @@
 //!              dropped │ in page cache │ reader  │ verified      │ next job       │
 //!                  fresh_from                                 verified
 //! ```
+//!
+//! A *job* loads and verifies one *stride* of the file, 4 MiB by default. A range is *fresh* if this stream was the first to load
+//! it. Only fresh ranges are dropped behind the reader. A *lease* keeps a file from being closed or truncated.
 
 use super::open_files::FileKey;
 use super::verified::{BatchStart, VerifiedRange};

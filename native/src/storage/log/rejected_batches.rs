@@ -51,8 +51,8 @@ impl RejectedBatch {
 pub struct RejectedBatches(VecDeque<RejectedBatch>);
 
 impl RejectedBatches {
-    /// Records a batch that was rejected, or whose verification may fail. Only the earliest missing sequence of each producer
-    /// is kept.
+    /// Records a batch that was rejected, or that may yet be because its transaction coordinator has not confirmed it (KIP-890).
+    /// Only the earliest missing sequence of each producer is kept.
     pub fn record(&mut self, (producer_id, producer_epoch): (i64, i16), base_sequence: i32, now_ms: u64) {
         let is_earlier =
             |rejected: &&RejectedBatch| !rejected.is_expired(now_ms) && rejected.is_before(producer_epoch, base_sequence);
@@ -73,8 +73,9 @@ impl RejectedBatches {
         own.for_each(|rejected| rejected.premature_count += 1);
     }
 
-    /// Whether this batch of an unknown producer must be retried before it can count as the first. Half of the entries are
-    /// left to other rejections; a retry whose entry had been evicted would be rejected again.
+    /// Whether this batch of an unknown producer must be retried before it can count as the first. The retry is recognized by the
+    /// entry that the rejection leaves. If that entry were evicted, the retry would be rejected again, so no retry is demanded
+    /// once the list is half full.
     #[must_use]
     pub fn needs_retry(&self, header: &BatchHeader) -> bool {
         let rejected = self.find(header.producer_id).map(|rejected| (rejected.producer_epoch, rejected.base_sequence));

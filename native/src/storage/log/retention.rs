@@ -13,8 +13,8 @@ const READABLE_MIN_MS: u64 = 5 * 60 * 1000;
 /// The new log start offset if any segments have expired: the base offset of the first retained segment, or the log end.
 /// Size-based retention never expires the active segment.
 ///
-/// Without `expiry_ms` (see `Environment::expiry_ms`), only the size limit applies. Segments without timestamps age from the
-/// arrival of their last batch.
+/// `expiry_ms` is the current wall-clock time. It is `None` while the node does not trust its clock, and then only the size limit
+/// applies. Segments without timestamps age from the arrival of their last batch.
 #[must_use]
 pub fn expired_start(state: &LocalLog, expiry_ms: Option<i64>, monotonic_ms: u64) -> Option<Offset> {
     expired_start_under(state.config(), state, expiry_ms, monotonic_ms)

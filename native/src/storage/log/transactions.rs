@@ -70,7 +70,9 @@ impl Transactions {
     /// because the next leader may not have it.
     #[must_use]
     pub fn last_stable(&self, high_watermark: Offset) -> Offset {
-        // A replica that crashed before its first checkpoint knows no high watermark, and has replayed its log without history.
+        // The transactions that ended between the high watermark and `ended_from` are forgotten, so the answer is unknown, and 0
+        // is the safe one. This happens on a replica that crashed before its first checkpoint: it knew no high watermark, and so
+        // kept no ended transactions while it replayed its log.
         if high_watermark < self.ended_from {
             return Offset(0);
         }

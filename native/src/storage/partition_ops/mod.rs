@@ -82,7 +82,7 @@ impl PartitionOp {
 pub const NO_REQUEST_ID: RequestId = RequestId(u64::MAX);
 
 enum OpStep {
-    /// Waiting until the files that a swap replaced are gone (rule 38).
+    /// Waiting until the old segment files that compaction has replaced are deleted (rule 38).
     RemovingReplaced,
     /// Waiting for the partition's in-flight work to finish.
     Draining,
@@ -441,7 +441,8 @@ impl PartitionOps {
         remove_old_segments(cx, self, handle);
     }
 
-    /// Handles a durable fence entry. The partition now belongs to its next owner, and this shard only lets its readers finish.
+    /// Handles the durable *fence* entry of a release, which is the partition's last entry in this journal. The partition now
+    /// belongs to its next owner, and this shard only lets its readers finish.
     fn on_fence_durable(&mut self, cx: &mut Context<'_>, handle: u32, after: LogPosition) {
         let state = cx.partitions.live(handle);
         state.on_move_durable(Transition::Release, after.sequence);
@@ -608,8 +609,9 @@ fn check_role(state: &Partition, partition_op: PartitionOp) -> Result<(), StoreE
     }
 }
 
-/// Whether the operation has to wait until no checkpoint lists a replaced file. A truncation's entry gives a position in the
-/// current file, and the log that continues after a truncation or reset may reuse a replaced file's name.
+/// Whether the operation has to wait until the segment files that compaction has replaced are deleted, which happens once no
+/// checkpoint lists them. A truncation's entry gives a position in the new file, which would be wrong if recovery started from
+/// the old one. And the log that continues after a truncation or reset may reuse a replaced file's name.
 fn needs_settled_swaps(compaction: &Compaction, partition_op: PartitionOp) -> bool {
     match partition_op {
         PartitionOp::Truncate { to } => compaction.has_replaced_from(to),
@@ -618,15 +620,15 @@ fn needs_settled_swaps(compaction: &Compaction, partition_op: PartitionOp) -> bo
     }
 }
 
-/// Returns the index that locating a truncation took from the last segment.
+/// Puts the last segment's index back into the cache. `truncation::locate` had taken it out to search and shorten it.
 fn put_active_index(cx: &mut Context<'_>, handle: u32, index: Option<OffsetIndex>) {
     if let Some(key) = cx.partitions.live(handle).segments().last().map(|active| FileKey::of(handle, active)) {
         cx.segments.indexes.put(cx.partitions, key, index);
     }
 }
 
-/// Whether the partition's files have no readers, as required before they are truncated, renamed or handed over (rule
-/// 18). Recalls any zero-copy file regions that are still leased.
+/// Whether the partition's files have no readers, as required before they are truncated, renamed or handed over (rule 18). If
+/// connections still hold ranges of the files for `sendfile`, it asks them to release those.
 fn has_no_reader(cx: &mut Context<'_>, handle: u32) -> bool {
     let is_in_use = cx.segments.is_any_in_use(handle);
     !cx.reads.recall_regions(cx.env, handle, None) && !is_in_use && cx.reads.close_files(handle)

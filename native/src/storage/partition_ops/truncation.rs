@@ -54,10 +54,11 @@ enum Seek<F> {
 
 /// What is needed to rebuild the producer state from the log.
 struct ProducerScan {
-    /// The state at or below the truncation point from which the scan starts.
+    /// The encoded producer state as of the last sync, from which the scan starts. Empty if that lies above the truncation point.
     start: Vec<u8>,
     directory: PathBuf,
-    /// Where the scan starts otherwise. The batch that contains the log start may belong to a transaction.
+    /// Where the scan starts if `start` cannot be used. It is the first segment's base offset and not the log start, because the
+    /// batch that contains the log start may begin below it and open a transaction.
     first_base: Offset,
     history_start: i64,
     segments: Vec<(PathBuf, SegmentFile)>,

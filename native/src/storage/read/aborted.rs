@@ -8,7 +8,7 @@ use crate::storage::partitions::Partitions;
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::{Event, ReadError, TaskResult};
 
-/// A committed read ends before more aborted transactions than this have begun.
+/// The most aborted transactions that begin within one `read_committed` read. The read ends where the next one begins.
 const ABORTED_PER_READ_MAX: usize = 512;
 
 #[derive(Clone, Copy)]
@@ -30,7 +30,8 @@ fn version_of(state: &Partition) -> (u32, Offset) {
     (state.recovery().truncation_count(), state.producers().transactions.aborted.start())
 }
 
-/// See `Store::find_aborted`.
+/// Lists the aborted transactions from `search.from` up to the last stable offset. Returns `None` if a file must be read, and the
+/// result then follows as `Event::AbortedFound`.
 pub fn find(env: &mut Environment, partitions: &Partitions, search: AbortedSearch) -> Option<Result<AbortedList, ReadError>> {
     let Some(state) = partitions.get(search.partition).filter(|state| !state.lifecycle().is_leaving()) else {
         return Some(Err(ReadError::UnknownPartition));

@@ -1,5 +1,6 @@
-//! Streaming batch verification for read-ahead. It applies the same checks as `valid_prefix`, but to data that arrives in
-//! chunks of any size, and runs on the thread that reads the data.
+//! Verifies the batches of a segment as read-ahead loads them, so that they can later be sent with `sendfile` unread. It checks
+//! each batch's CRC, offsets and leader epoch, as `valid_prefix` in `file_read.rs` does. But it takes the data in chunks of any
+//! size, and runs on the thread that reads them.
 //!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
@@ -63,6 +64,8 @@ impl BatchVerifier {
 
     fn state_after_header(&mut self, bytes: &[u8; HEADER_SIZE]) -> ParseState {
         let Ok(header) = BatchHeader::parse(bytes) else { return ParseState::Rejected };
+        // The CRC does not cover the base offset. The previous batch followed a gap and this one overlaps it, so that gap was
+        // probably a corrupt base offset. The previous batch no longer counts as verified.
         if let Some(suspect) = self.after_gap.filter(|_| header.base() < self.end.offset) {
             self.marks.retain(|mark| mark.position <= suspect.position);
             self.end = suspect;

@@ -12,7 +12,8 @@ use crate::storage::{ReadBytes, ReadError};
 pub enum Reader {
     /// Reads up to the high watermark, from the leader or an in-sync follower.
     Consumer,
-    /// Like `Consumer`, but only from the leader. The fast path leaves a follower's consumers to TypeScript.
+    /// Like `Consumer`, but only from the leader. The native code that serves fetches uses this, and leaves reads from a follower
+    /// to TypeScript.
     LeadersConsumer,
     /// Reads up to the log end.
     Follower,
@@ -27,7 +28,8 @@ pub struct FileRead {
     pub limit: Offset,
     pub size_max: usize,
     pub reader: Reader,
-    /// Set to read the log as it was in an earlier generation, for a response that has started.
+    /// The log's generation rises with each compaction pass. A response that is partly sent sets this to the generation in which
+    /// it began, so that it continues with the same bytes. `None` reads the log as it is now.
     pub generation: Option<Generation>,
 }
 
@@ -88,6 +90,8 @@ pub fn valid_prefix(bytes: &[u8], first: Offset, limit: Offset, order: &BatchOrd
     let mut next = first;
     let mut before_gap = None;
     while let Ok(header) = BatchHeader::parse(&bytes[at..]) {
+        // The CRC does not cover the base offset. The previous batch followed a gap and this one overlaps it, so that gap was
+        // probably a corrupt base offset. End before the previous batch.
         if let Some(prefix) = before_gap.filter(|_| header.base() < next) {
             return prefix;
         }

@@ -1,5 +1,8 @@
 //! Reads for followers. They go up to the log end, so that a batch travels to the followers while the leader syncs it. They pin
 //! no memory: a follower that falls behind reads from the files. `copy_received` serves the consumers of a follower.
+//!
+//! Recent batches are in memory for two reasons: they are not in their segment file yet, or they are still in a *ring*, the
+//! shared buffer through which clients' batches arrive. A follower receives its batches outside the rings.
 
 use super::file_read::FileRead;
 use super::hot::hot;

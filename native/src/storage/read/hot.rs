@@ -1,4 +1,5 @@
-//! Reads from ring memory, which still holds the most recent batches. They need no I/O and no copy.
+//! Reads recent batches from the *ring* in which they arrived, a circular buffer in shared memory. That needs no I/O and no copy.
+//! A batch is *hot* while it is still there: until the ring's *floor*, below which memory may be reused, passes its position.
 //!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
@@ -14,13 +15,15 @@ pub struct Tail {
     pub log_start: Offset,
     pub high_watermark: Offset,
     pub last_stable: Offset,
-    /// See `Partition::is_committed`. It covers everything up to the high watermark.
+    /// No open or aborted transaction lies between the requested offset and the high watermark, so a `read_committed` reader may
+    /// take all of it.
     pub is_committed: bool,
     /// Batches below the high watermark. Empty if the first of them is no longer in ring memory.
     pub slices: Vec<HotBatch>,
 }
 
-/// See `Store::tail`.
+/// The partition's offsets, and its hot batches from `from` up to the high watermark. `None` if this replica does not serve
+/// consumers.
 #[must_use]
 pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
     let state =

@@ -6,6 +6,9 @@
 //! background task reads the batches into a buffer and verifies them (`file_read.rs`), and the result arrives as an event. A read
 //! whose batches are not in their file yet is *parked* until they are. A sequential reader also starts read-ahead
 //! (`read_ahead.rs`), so that its next reads find file regions.
+//!
+//! A *lease* keeps a file from being truncated or deleted, or ring memory from being reused, while a reader uses it. A log's
+//! *generation* rises with each compaction pass, and a response that has started keeps reading the files of its own.
 
 pub mod aborted;
 pub mod batch_verifier;
@@ -261,12 +264,13 @@ impl ReadPath {
         };
         let state = cx.partitions.live(key.partition);
         let (order, generation) = (BatchOrder::of(state), read.generation.unwrap_or(state.generation()));
-        // A swap may have replaced the file while it was being opened.
+        // Compaction may have replaced the file while it was being opened.
         if read.generation.is_none() && state.compaction().replaced.iter().any(|replaced| replaced.segment.name() == key.name()) {
             cx.segments.release(key);
             return self.read_again(cx, read);
         }
-        // End at a mark, so that the next read can use zero-copy and this one does not overlap with read-ahead.
+        // A *mark* is a batch boundary that is remembered in a verified part of the file, and a file region can start only at
+        // one. End there, so that the next read can use zero-copy and this one does not overlap with read-ahead.
         let end = self.zero_copy.verified.end_near(key, read.offset, read.limit, read.size_max);
         let until = end.map_or(segment.end(), |mark| mark.position);
         let is_within = |index: &OffsetIndex| index.has_entry_after(read.offset.signed());

@@ -4,6 +4,9 @@
 //!
 //! Read-ahead never reports errors. It stops before the bad data, and the reader then reaches that data through `file_read.rs`,
 //! which reports the error.
+//!
+//! A *stream* is the read-ahead state of one sequential reader in one segment. A *lease* keeps a file from being closed or
+//! truncated.
 
 use super::batch_verifier::{BatchOrder, BatchVerifier};
 use super::file_read::FileRead;
@@ -124,7 +127,8 @@ impl ReadAheadJobs {
                 continue;
             }
             let file = cx.segments.lease(key)?;
-            // As with writes, small ranges stay in the page cache.
+            // A *fresh* range is dropped from the page cache once the reader has passed it. A range is fresh if no stream has
+            // loaded it before, unless it is so small that a write of that size would also have stayed in the page cache.
             let is_fresh = zero_copy.verified.record_read_ahead(key, until)
                 && until - from.position >= cx.env.config.direct_write_size_min as u64;
             let is_followed = self.streams.is_followed(stream, cx.env.now.monotonic_ms);

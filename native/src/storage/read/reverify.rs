@@ -1,6 +1,8 @@
-//! If some pages of a verified range were evicted, this re-reads and re-verifies only the affected sub-ranges through
-//! io_uring, so that the fetch can still use zero-copy instead of copying everything. There is one attempt; if pages are
-//! still missing afterwards, the read falls back to `file_read.rs`.
+//! Verifies again the parts of a segment that have left the page cache.
+//!
+//! A range is sent with `sendfile` only if its batches were verified and have stayed cached since, because the device may return
+//! different bytes. If a few parts (*holes*) were evicted, reading and verifying only those is cheaper than copying the whole
+//! range. There is one attempt. If pages are still missing afterwards, the read falls back to `file_read.rs`.
 
 use super::batch_verifier::BatchOrder;
 use super::file_read::valid_prefix;

@@ -80,7 +80,8 @@ pub fn advance(cx: &mut Context<'_>, parked: &mut ParkedRequests, search: Search
         parked.park(cx.partitions, search.partition, Parked::Search(search));
         return cx.writeback.expedite(cx.partitions, search.partition);
     }
-    // A swap may have merged searched segments with others.
+    // If the generation has changed, compaction has replaced segments, and may have merged searched ones with others. Start
+    // again.
     let from = if search.generation == state.generation() { search.from } else { Offset(0) };
     let search = Search { from, generation: state.generation(), ..search };
     let Some(segment) = next_segment(state, &search) else {
@@ -225,6 +226,7 @@ async fn find_record(
     let is_match = move |record: &RecordSummary| record.timestamp >= timestamp && record.offset as u64 >= log_start.0;
     let mut result = RecordScanner::inline(bytes, INLINE_SIZE_MAX).and_then(|mut scanner| scanner.find(is_match));
     if result.as_ref().is_err_and(RecordError::is_too_large) {
+        // The batch is too large to decompress on the store's own thread. Only one search at a time may use another thread.
         while is_on_thread.replace(true) {
             files.pause().await;
         }

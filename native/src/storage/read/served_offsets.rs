@@ -15,7 +15,7 @@ pub struct ServedOffsets {
     pub local_start: Offset,
     pub high_watermark: Offset,
     pub last_stable: Offset,
-    /// See `Partition::committed_end`.
+    /// Every committed record is below this offset. It exceeds `last_stable` only if an open transaction hides such records.
     pub committed_end: Offset,
     /// No aborted transaction has a batch at or above this offset.
     pub aborted_end: Offset,
@@ -23,6 +23,7 @@ pub struct ServedOffsets {
     /// False on a new leader, until it has committed what its predecessor may have acknowledged.
     pub is_high_watermark_known: bool,
     pub leader_epoch: i32,
+    /// Rises with each compaction pass.
     pub generation: Generation,
     pub truncation_count: u32,
 }

@@ -1,8 +1,10 @@
 //! Zero-copy reads: leases regions of segment files to callers that send them without reading them (durability.md rule 18).
 //!
-//! A region must lie between two marks of `storage/log/verified.rs` and be in the page cache. It is then known to be valid, its
-//! batch boundaries are known without reading, and the sender will not block on the device. All other reads go through
-//! `file_read.rs`, which verifies the data.
+//! A *region* is a range of whole batches to send with `sendfile`, and its *lease* keeps the file from being truncated or
+//! deleted. It must be in the page cache, and lie between two *marks*: batch boundaries that `storage/log/verified.rs` remembers,
+//! about every 64 KiB, in the parts of a file that have been verified. It is then known to be valid, its batch boundaries are
+//! known without reading, and the sender will not block on the device. All other reads go through `file_read.rs`, which verifies
+//! the data.
 //!
 //! If only some pages were evicted, they are read and verified again (`reverify.rs`), and then the whole region is leased.
 //!

@@ -133,8 +133,9 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    /// Whether the metadata may lack the partition only because this node's copy has lost its last entries. Other nodes restore
-    /// them, and the replica does nothing until it has its settings and its role.
+    /// Whether a partition that the metadata does not list should be recovered anyway, because this node's copy of the metadata
+    /// log may merely have lost its last entries. Other nodes restore them, and the replica does nothing until it has its
+    /// settings and its role.
     pub(super) fn is_awaited(&self, id: &PartitionId) -> bool {
         self.options.has_other_nodes && !self.catalog.deleted.contains(&id.topic)
     }

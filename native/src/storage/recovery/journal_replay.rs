@@ -1,4 +1,9 @@
 //! Replays one journal during recovery: verifies the file's identity, then applies its intact writes entry by entry.
+//!
+//! The *journal* is a shard's write-ahead log. Each of its numbered *writes* lists *entries*, one for each batch or partition
+//! operation. A *direct append* is a batch that was written straight to its segment, so the journal has only a *descriptor* with
+//! its position and header. If no later write records that write as durable, the batch may be incomplete, and is verified in the
+//! segment.
 
 use super::replay::{Payload, Replay, ReplayError};
 use crate::io::disk::task::Files;
@@ -108,7 +113,8 @@ pub(super) struct ReplayStats {
     pub corrupt: Vec<(PartitionId, String)>,
     /// Number and position of a write that is intact in the journal, but whose direct appends are incomplete.
     pub torn: Option<(u64, u64)>,
-    /// Set if replay ended at a write that was durable: a description, and see `Scanner::entries_after_end`.
+    /// Set if replay ended at a damaged write that had been durable. It holds a description, and the entries that can still be
+    /// read from that write on, each with the position of its write.
     pub damage: Option<(String, Vec<(u64, Entry)>)>,
 }
 
@@ -285,8 +291,8 @@ async fn verify_direct_appends(
     Ok((!is_torn).then_some(unreadable))
 }
 
-/// A write that a killed process gave to io_uring may still be on its way, and a sync does not wait for it. ext4 and XFS wait for
-/// all direct writes to a file before they allocate, whatever the result.
+/// A write that a killed process gave to io_uring may still be on its way, and a sync does not wait for it. But ext4 and XFS wait
+/// for all direct writes to a file before they run `fallocate`. So this calls it only to wait, and ignores the result.
 pub(super) async fn wait_for_direct_writes(files: &Files, file: FileId) {
     let _ = files.call(Op::Allocate { file, position: 0, size: BLOCK_SIZE as u64 }).await;
 }

@@ -6,6 +6,11 @@
 //!        ─► checkpoints of the new incarnation ─► superblock of the new incarnation   ◄── the atomic last step
 //! ```
 //! A crash before the last step leaves the old superblock in place, with its journals and checkpoints untouched.
+//!
+//! An *incarnation* is one run of the data directory, and the *superblock* is the file that names the current one and its
+//! journals. Each *shard*, one thread's share of the partitions, has a write-ahead *journal*, and a *checkpoint* with the state
+//! from which that journal is replayed. A *tail* is the end of a `buffered` partition's segments, which is in no journal. To
+//! *quarantine* is to take out of service without deleting. A damaged partition *may heal* if other nodes can restore it.
 
 mod aborted_files;
 mod index_ends;
@@ -151,7 +156,8 @@ struct Recovery<'a> {
     records: HashMap<PartitionId, PartitionRecord>,
     /// Shards of the previous incarnation whose journals cannot be replayed completely.
     lost_journals: BTreeSet<u32>,
-    /// The highest incarnation in their checkpoints. It is above the superblock's if that is an old copy.
+    /// The highest incarnation in the checkpoints of shards that have none for the superblock's incarnation. It is above the
+    /// superblock's if that is an old copy, and the new incarnation must be higher still.
     incarnation_used: u64,
 }
 
@@ -291,7 +297,8 @@ impl Recovery<'_> {
             }
             Err(ReplayFailure::Journal(what)) => what,
             Err(ReplayFailure::Absent(what)) => {
-                // A start that crashed before its last step may have renamed it.
+                // A missing journal normally stops the start, because the wrong disk may be mounted. The exception is one that an
+                // earlier start found damaged and renamed, before it crashed without having written its superblock.
                 may_heal &= self.is_file(&quarantined_journal(&path, superblock.incarnation.number))?;
                 what
             }
@@ -373,7 +380,8 @@ impl Recovery<'_> {
         self.damaged.extend(self.replays.keys().filter(|id| !self.records.contains_key(id)));
     }
 
-    /// Marks released partitions that have no known new owner as damaged, since their adoption may have been in a lost journal.
+    /// Marks a partition as damaged if it was moving between shards, and no journal shows its arrival. The arrival, and later
+    /// batches, may have been in a lost journal.
     fn mark_unadopted_damaged(&mut self) {
         if !self.lost_journals.is_empty() {
             self.damaged.extend(self.replays.values().filter(|replay| replay.is_fenced).map(|replay| replay.id));

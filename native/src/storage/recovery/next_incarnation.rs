@@ -1,6 +1,10 @@
 //! The last phase of recovery: creates the new incarnation's journals and checkpoints before its superblock is written, and
 //! cleans up afterwards.
 //!
+//! An *incarnation* is one run of the data directory. The *superblock* is the file that names the current one, so writing it
+//! switches to the new journals and checkpoints in one step. A *lost* journal is one that could not be replayed completely. A
+//! *tombstone* is the renamed directory of a deleted partition.
+//!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::super::partition_files::{remove_tombstone, rename_durably};

@@ -261,7 +261,7 @@ impl Replay {
                 (header, rest, window)
             }
         };
-        // A marker is never appended directly, so the journal has all of it.
+        // A transaction marker is never written straight to its segment, so `slice` has all of it.
         let marker = Marker::of(&header, slice.bytes());
         note_copied_batch(&mut self.compaction, &header, self.cursor.offset);
         if entry.begins_segment || self.segments.is_empty() {
@@ -503,7 +503,7 @@ impl Replay {
         let first_needed = self.segments.iter().map(|segment| segment.base).rfind(|base| *base <= self.log_start);
         self.holes.retain(|(segment, _)| Some(*segment) >= first_needed);
         self.extend_with_zeros(files, paths, &short).await?;
-        // The record's producer state may be older than the last swap that the record includes.
+        // The checkpoint may list aborted transactions whose records retention or compaction has since removed.
         self.producers.transactions.aborted.forget_below(self.log_start.max(self.compaction.cleaned_to));
         let is_lost = !aborted_files::are_complete(&self.producers.transactions.aborted, names);
         if let Some(inexact_from) = is_lost.then_some(Offset(0)).or(self.inexact_from) {

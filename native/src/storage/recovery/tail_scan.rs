@@ -1,4 +1,7 @@
 //! Finds the valid batches that a `buffered` partition's segment holds past its recovery point.
+//!
+//! The *recovery point* is the position up to which the segment is known to be synced. A `buffered` partition's later batches are
+//! not in the write-ahead journal, so recovery keeps whatever reached the file intact: its *tail*.
 
 use crate::io::disk::task::Files;
 use crate::io::{FileId, IoError, IoResult, OpenMode};

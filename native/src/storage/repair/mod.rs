@@ -273,7 +273,8 @@ pub(super) fn on_finished(cx: &mut Context<'_>, FinishedStep { key, request_id, 
     cx.segments.unpin(key);
     cx.segments.indexes.put(cx.partitions, key, index);
     match &outcome {
-        // The next reader may load the damaged pages, and must not send them as verified.
+        // The segment may be remembered as verified from an earlier, intact copy in the page cache. Forget that, so that the
+        // damaged bytes are not sent with `sendfile` unchecked.
         Ok(RepairOutcome::Checked(Checked { damage: Some(_), .. })) => cx.reads.forget_verified(key),
         // The index may have been built from damaged headers.
         Ok(RepairOutcome::Patched(1..)) => cx.segments.indexes.remove(key),

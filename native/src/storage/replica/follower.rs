@@ -41,9 +41,9 @@ impl Follower {
         }
     }
 
-    /// The leader's log start, once this replica's high watermark has reached the one that came with it. A coordinator
-    /// rewrites its state at the end of its log and then deletes the old records. A follower that deleted them before it held
-    /// the new ones would have neither.
+    /// The leader's log start, once this replica's high watermark has reached the one that came with it. Say a coordinator has
+    /// its state at offsets 0 to 99, writes it again at 100 to 109, and advances the log start to 100. A follower that applied
+    /// that start before it held 100 to 109 would have neither copy.
     pub fn log_start_at(&self, high_watermark: Offset) -> Option<Offset> {
         (high_watermark >= self.log_start_needs).then_some(self.leader_log_start)
     }

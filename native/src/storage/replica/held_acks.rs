@@ -1,5 +1,5 @@
-//! Acknowledgements of batches that are durable on the leader and wait for the high watermark. They refer to no batch memory,
-//! so a slow follower never blocks a ring.
+//! Acknowledgements of batches that are durable on the leader and wait for the high watermark. They refer to no batch memory, so
+//! a slow follower never keeps the buffers in which batches arrive from being reused.
 
 use crate::storage::types::{Ack, Offset};
 use std::collections::VecDeque;
@@ -30,7 +30,8 @@ impl HeldAcks {
     }
 
     pub fn hold(&mut self, ack: Ack, due_ms: u64) {
-        // Only a duplicate belongs before the end of the queue.
+        // A duplicate, an idempotent producer's retry, has the offsets of its original. Only it can belong before the end of the
+        // queue.
         let at = if ack.is_duplicate { self.queue.partition_point(|(held, _)| held.next <= ack.next) } else { self.queue.len() };
         assert!(at == 0 || self.queue[at - 1].0.next <= ack.next, "acknowledgements must be held in log order");
         self.queue.insert(at, (ack, due_ms));

@@ -3,9 +3,14 @@
 //! Only the controller changes the ISR. While a proposal is pending the leader cannot tell which set is in force, so the high
 //! watermark waits for the members of both (KIP-497): an addition counts at once, and a removal only when it is committed.
 //!
-//! A replica that the controller takes out of the ISR stays a candidate for leader, so the high watermark must not move without
-//! it. A leader that has something to commit therefore proposes first, if need be the same ISR, and the controller drops the
-//! other candidates when it accepts. A partition that is idle, or whose leader is dead, keeps them all (decision 0127).
+//! A replica that the controller takes out of the ISR stays a *candidate*: it may still be elected, so it must have every
+//! committed record. Say the ISR shrinks from A, B and C to A and B. The leader A may commit nothing while C is a candidate. So
+//! once it has a record to commit, it proposes the ISR of A and B again, and the controller drops C when it accepts. A partition
+//! that is idle, or whose leader is dead, keeps all its candidates (decision 0127). The ELR (eligible leader replicas, KIP-966)
+//! lists the candidates that are known to have every committed record.
+//!
+//! A follower's *session* is its current stream of this partition's batches. A follower is *stalled* if it has made no progress
+//! in any partition while another follower was ahead (`stalls.rs`).
 
 use super::held_acks::HeldAcks;
 use super::{NodeId, Peers, RoleAssignment};
@@ -247,6 +252,8 @@ impl Leader {
                 && !follower.is_lagging(lag_max_ms, now_ms)
         };
         let (working_count, replicas_count) = (1 + self.followers.iter().filter(keeps_up).count(), 1 + self.followers.len());
+        // A stalled follower is removed early, or kept out for a while after its stall, only if the replicas that keep up are a
+        // majority and satisfy `min.insync.replicas`.
         let can_spare = working_count >= self.min_in_sync_replicas && 2 * working_count > replicas_count;
         let is_busy = self.appended_ms.is_some_and(|appended_ms| now_ms < appended_ms + RECENT_APPEND_MS);
         let belongs = |follower: &Progress| match follower.is_in_isr {
@@ -258,6 +265,7 @@ impl Leader {
                 follower.end >= Some(needed) && !follower.is_lagging(lag_max_ms, now_ms) && is_active()
             }
         };
+        // There are records to commit, and only candidates outside the ISR prevent it. Even an unchanged ISR is then proposed.
         let is_held_back = self.has_other_candidates && !self.is_under_min_isr() && high_watermark < self.log_end;
         if !is_held_back && self.followers.iter().all(|follower| belongs(follower) == follower.is_in_isr) {
             return None;

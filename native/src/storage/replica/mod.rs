@@ -7,6 +7,9 @@
 //!            read it, acks=all is met                            read it
 //! ```
 //! The rules are numbered 26 to 31 in docs/internals/durability.md.
+//!
+//! A *held* acknowledgement belongs to an `acks=all` batch that is durable on the leader and waits for the high watermark. A
+//! follower's *session* is its current stream of this partition's batches from the leader.
 
 mod follower;
 mod held_acks;
@@ -440,7 +443,9 @@ impl Replica {
         held.min(self.high_watermark)
     }
 
-    /// On a leader: whether this follower, whose log ends at `end`, has been counted in `held_by_all` with all that it has now.
+    /// On a leader: whether this follower has reported its progress in this leader epoch, and has lost nothing since, given that
+    /// its log now ends at `end`. If so, `held_by_all` has stayed at or below its end since that report, and compaction has kept
+    /// the tombstones that it still needs.
     #[must_use]
     pub fn has_counted(&self, node: NodeId, end: Offset) -> bool {
         self.leader().is_some_and(|leader| leader.last_end_of(node).is_some_and(|last| last <= end))
@@ -489,8 +494,9 @@ impl Replica {
         to >= self.high_watermark || must_rebuild || last_committed_epoch.is_none_or(|written_in| written_in < self.unclean_epoch)
     }
 
-    /// Lets a follower's next truncation drop committed records, to copy them again (rule 41). The leader has those below
-    /// `matched_end`.
+    /// Lets a follower's next truncation drop committed records, to copy them again. That is needed when compaction has made the
+    /// two logs inconsistent, as when the leader has removed a tombstone that this replica never received (rule 41). The leader
+    /// has those below `matched_end`.
     pub fn allow_rebuild(&mut self, matched_end: Offset) {
         if let State::Follower(follower) = &mut self.state {
             follower.rebuild_matches = Some(matched_end);
@@ -514,8 +520,9 @@ impl Replica {
         first_epoch < self.unclean_epoch || last_epoch >= self.leader_epoch
     }
 
-    /// Whether this log, whose last batch has this leader epoch, may hold acknowledged records that the leader lacks. No leader
-    /// can have accepted the log of a quarantined replica.
+    /// Whether this log, whose last batch has this leader epoch, may hold acknowledged records that the leader lacks. That takes
+    /// an unclean election after that batch, and no leader having compared this log with its own since. A quarantined replica,
+    /// which was found corrupt at startup, cannot have been compared.
     #[must_use]
     pub fn may_be_only_copy(&self, last_epoch: i32, is_quarantined: bool) -> bool {
         last_epoch < self.unclean_epoch && (is_quarantined || self.accepted_epoch < self.unclean_epoch)

@@ -67,7 +67,8 @@ impl Stalls {
         self.0.iter_mut().filter(|watched| watched.node == node).for_each(|watched| watched.resume(now_ms));
     }
 
-    /// A node that stalled in this partition may have no other in which to show progress.
+    /// Call this when the shard stops leading a partition. A node that stalled in it no longer counts as stalled, because it may
+    /// have no other partition in which to show progress.
     pub fn on_role_ended(&mut self, partition: u32, now_ms: u64) {
         self.0
             .iter_mut()
@@ -80,7 +81,7 @@ impl Stalls {
         self.0.iter().any(|watched| watched.node == node && watched.is_stalled())
     }
 
-    /// Whether the node joins only an ISR that needs it.
+    /// Whether the node is stalled or in its backoff. It is then added to an ISR only if too few other replicas keep up.
     #[must_use]
     pub fn is_kept_out(&self, node: NodeId) -> bool {
         self.0.iter().any(|watched| watched.node == node && (watched.is_backing_off || watched.is_stalled()))

@@ -78,9 +78,10 @@ impl Indexes {
         });
     }
 
-    /// Prepares an index lookup for a task that reads a segment. If the in-memory index covers the whole file, or enough for
-    /// this lookup, the start position is resolved now. Otherwise the task takes the index and completes it, and concurrent
-    /// readers find none. `is_sufficient` keeps the readers of a busy segment from doing that in turn.
+    /// Prepares an index lookup for a task that reads a segment. If the in-memory index covers the whole file, or enough for this
+    /// lookup, the start position is resolved now. Otherwise the task takes the index out of the cache and completes it, and
+    /// concurrent readers find none. A segment that is being appended to may have grown again by the time the index is back.
+    /// `is_sufficient` says that an incomplete index will do for this lookup, so that not every reader takes it out again.
     pub fn lookup<F: Fn(&OffsetIndex) -> WalkStart>(
         &mut self,
         env: &Environment,

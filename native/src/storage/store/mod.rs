@@ -207,8 +207,8 @@ impl Store {
     pub fn before_sleep(&mut self) -> bool {
         let may_sleep = self.rings.before_sleep();
         if may_sleep {
-            // Serve any requests for ring space that have not been seen yet. From now on, a writer that needs space rings
-            // the doorbell.
+            // Serve any requests for ring space that have not been seen yet. From now on, a writer that needs space wakes this
+            // thread.
             self.rings.reclaim(&mut self.partitions);
         } else {
             self.awake();
@@ -254,7 +254,8 @@ impl Store {
         self.partitions.configure(partition, config)
     }
 
-    /// Sets the number of readers outside the fast path that need `Event::HighWatermark` for this partition.
+    /// Sets the number of readers that need `Event::HighWatermark` for this partition. It leaves out those of the *fast path*,
+    /// the native code that serves clients without TypeScript.
     pub fn set_watchers_count(&mut self, partition: u32, count: u32) {
         if let Some(state) = self.partitions.get_mut(partition) {
             state.readers_mut().watchers_count = count;
@@ -273,7 +274,7 @@ impl Store {
     }
 
     /// The batches from `from` on that are committed and still in ring memory. It never reads a file and produces no event.
-    /// Returns `None` if this shard does not lead the partition.
+    /// Returns `None` unless this replica serves consumers, as the leader or as an in-sync follower.
     #[must_use]
     pub fn tail(&self, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
         tail(&self.partitions, &self.rings, partition, from, size_max)
@@ -310,7 +311,8 @@ impl Store {
         self.partitions.take_changed()
     }
 
-    /// Locates whole batches of the range, in the log as it was in that generation. It starts no I/O except read-ahead.
+    /// Locates whole batches of the range, in the log as it was in that generation, a number that rises with each compaction
+    /// pass. It starts no I/O except read-ahead.
     pub fn try_read(&mut self, partition: u32, generation: Generation, range: Range<Offset>, size_max: usize) -> TryRead {
         let read =
             FileRead { generation: Some(generation), ..FileRead::new(partition, RequestId(0), range.start, range.end, size_max) };

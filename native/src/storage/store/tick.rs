@@ -319,7 +319,7 @@ impl Store {
     fn resume_after_write(&mut self, partition: u32) {
         ack_duplicates(&mut self.env, &mut self.partitions, partition);
         self.with_reads(|reads, cx| reads.retry_parked_reads(cx, partition));
-        // Do this last, because reads that are still parked make the next write awaited.
+        // Do this last. If reads are still waiting for unwritten batches after the retry above, the next write gets priority.
         self.writeback.make_due_again(&self.env, &mut self.partitions, partition);
     }
 
@@ -404,7 +404,7 @@ impl Store {
         self.journal.busy_time()
     }
 
-    /// Whether the drive is the limit. See `Backlog`.
+    /// Whether the drive's bandwidth has limited the journal for much of the recent time. See `Backlog`.
     #[must_use]
     pub fn is_backlogged(&self) -> bool {
         self.env.backlog.is_standing()

@@ -1,4 +1,6 @@
-//! The state of one partition at its recovery point, as stored in a checkpoint and passed between shards in a handover.
+//! The state of one partition at its recovery point, the offset up to which its segments are synced. A checkpoint stores it, and
+//! recovery replays the write-ahead journal from there. It is also passed on when a partition moves between *shards*, the threads
+//! that share a node's partitions.
 
 use super::fields::{FieldReader, FieldWriter};
 use super::{Durability, PartitionId, TopicId};
@@ -16,6 +18,8 @@ const COMPACTED: u8 = 8;
 pub struct PartitionRecord {
     pub id: PartitionId,
     pub durability: Durability,
+    /// Rises each time that the partition moves to another shard. If two checkpoints list the partition, recovery trusts the
+    /// higher number.
     pub ownership: u64,
     /// The partition has moved or is moving to another shard. The record is kept until that shard has checkpointed it (rule 11).
     pub is_released: bool,
@@ -24,7 +28,7 @@ pub struct PartitionRecord {
     pub log_start: Offset,
     /// The offset up to which the segments are synced.
     pub recovery_point: Offset,
-    /// The last shard sequence contained in the segments. Replay skips entries up to and including it.
+    /// The number of the partition's last journal entry that the segments contain. Replay skips entries up to and including it.
     pub last_sequence: Sequence,
     /// In ascending order. The last segment contains the recovery point.
     pub segments: Vec<SegmentRecord>,
@@ -40,7 +44,7 @@ pub struct PartitionRecord {
 /// What compaction, on this replica or one that it copied from, has done to a log. All 0 for a log that it never touched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub struct CompactionProgress {
-    /// The generation of the last swap.
+    /// The number of the last compaction pass whose files were put into the log.
     pub generation: Generation,
     /// This replica has cleaned the records below this offset.
     pub cleaned_to: Offset,

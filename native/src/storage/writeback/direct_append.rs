@@ -40,7 +40,8 @@ use crate::storage::types::{Durability, FilePosition, Offset};
 use crate::storage::{DIRECT_APPEND, JournalTag, TaskResult};
 use std::collections::{BTreeMap, VecDeque};
 
-/// Limits on the appends of a round that are being written. They bound the bounce buffers.
+/// Limits on the appends of a round that are being written. They bound the memory of the bounce buffers: the aligned copies from
+/// which direct I/O writes.
 const WRITING_MAX: usize = 64;
 const WRITING_SIZE_MAX: usize = 4 << 20;
 
@@ -202,6 +203,8 @@ pub fn plan(
         // Skip a file that is not open. The next background write opens it.
         let Some(file) = segments.lease(key) else { continue };
         let entry = segments.directory_entry(key);
+        // The file's directory entry may not be durable (invariant 3), so this share goes through the journal. Start a sync of
+        // the directory, which keeps the lease, unless one is running.
         if !state.recovery().has_synced_in(key.base) && *entry != DirectoryEntry::Durable {
             match std::mem::replace(entry, DirectoryEntry::Syncing) {
                 DirectoryEntry::Unknown => new_segments.push(key),
@@ -242,7 +245,8 @@ fn sync_directories(env: &mut Environment, partitions: &Partitions, keys: Vec<Fi
     env.spawn(async move { TaskResult::DirectoriesSynced { keys, result: sync_all(&files, &[], &paths).await } });
 }
 
-/// An error means that the disk has failed. Without descriptors, the next large share tries again.
+/// An error means that the disk has failed. If the process only ran out of file descriptors, the partition's next large share
+/// tries again.
 pub fn on_directories_synced(segments: &mut SegmentCache, keys: &[FileKey], result: IoResult<u64>) -> IoResult<()> {
     for key in keys {
         *segments.directory_entry(*key) = if result.is_ok() { DirectoryEntry::Durable } else { DirectoryEntry::Unknown };

@@ -1,5 +1,8 @@
 //! Plans one segment write from a partition's queue of unwritten batches. This module does no I/O.
 //!
+//! *Unwritten* batches are in the log, but not yet in their segment file. Whole blocks of a large write use direct I/O, and a
+//! partial block at either *edge* goes through the page cache in a write of its own.
+//!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::io::{BLOCK_SIZE, IOV_MAX, SharedSlice};
@@ -61,7 +64,8 @@ pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices
     if limits.may_split_batch && (is_more || gathered.size > limits.size_max) {
         gathered.end_on_block_boundary(limits.size_max, 1, slices);
     } else if limits.may_split_batch && limits.may_leave_rest && !ends_segment {
-        // Always complete at least the first batch, because it may be holding up all later slots in its ring.
+        // Always complete at least the first batch, because it lies in a circular buffer, and may keep all later memory there
+        // from being reused.
         gathered.end_on_block_boundary(limits.size_max, slices.first().map_or(1, |slice| slice.size()), slices);
     }
     if limits.may_split_batch && gathered.size >= limits.split_size_min {

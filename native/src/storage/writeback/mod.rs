@@ -12,7 +12,10 @@
 //! Awaited writes go to the page cache, and have their own limit on writes in flight. Otherwise they would queue behind the
 //! background writes, which are large and slow. Write-back does not make data durable; checkpointer.rs syncs it.
 //!
-//! Under a standing backlog (backlog.rs), most batches will be appended directly. A batch that write-back took first would have
+//! A *ring* is the shared circular buffer in which batches arrive, and its *window* is the part that may wait for the disk.
+//!
+//! A *standing backlog* means that the drive's bandwidth is the limit (backlog.rs). Most batches are then *appended directly*:
+//! written to their segment and synced, in place of being written to the journal. A batch that write-back took first would have
 //! to go through the journal too, and be written twice. So size alone then makes no write due, and a background write stops
 //! before the batches that still wait for the journal.
 
@@ -171,8 +174,8 @@ impl Writeback {
         }
     }
 
-    /// Background writes are also limited in bytes, to a quarter of a full write for each. Journal writes queue behind those
-    /// bytes on the drive, and they need bounce buffers.
+    /// Background writes are also limited in bytes, to a quarter of `writes_max` full writes: 4 MiB by default. Journal writes
+    /// queue behind those bytes on the drive, and direct I/O needs an aligned copy of them.
     fn can_start_write(&self, env: &Environment, is_awaited: bool) -> bool {
         let (mut count, mut size) = (0, 0);
         for write in self.writes.values().filter(|write| write.is_awaited == is_awaited) {
@@ -232,7 +235,8 @@ impl Writeback {
         let limits = WriteLimits {
             segment: key.base,
             size_max,
-            // No ack waits for this write, because the journal provides the acknowledgement.
+            // Only an `fsync` batch may be split over two writes. The journal acknowledges it, whereas the acknowledgement of a
+            // `buffered` batch waits for this write.
             may_split_batch: state.config().durability == Durability::Fsync,
             may_leave_rest: is_only_for_memory && !is_old,
             split_size_min,
@@ -247,7 +251,8 @@ impl Writeback {
         }
         let token: Token = SEGMENT_WRITE + (self.write_next & ((1 << KIND_SHIFT) - 1));
         self.write_next += 1;
-        // Splitting off the last block may have taken a write just below the limit.
+        // A write of `split_size_min` bytes or more uses direct I/O. It may be up to a block shorter by now, because `gather` has
+        // split off its partial last block.
         let is_direct = gathered.is_whole_blocks() && gathered.size + BLOCK_SIZE > split_size_min;
         cx.env.counters.count_segment_write(gathered.size as u64, is_direct);
         let position = gathered.position.0;

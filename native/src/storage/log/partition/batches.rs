@@ -54,7 +54,8 @@ pub struct PendingAppend {
     pub origin: AppendOrigin,
     pub acks: Acks,
     pub since_ms: u64,
-    /// The fast path has decoded all records to apply a rule, so only the header and the CRC remain to be checked.
+    /// The thread that received the batch has already decoded all its records, so only the header and the CRC remain to be
+    /// checked.
     pub has_valid_records: bool,
 }
 
@@ -148,7 +149,8 @@ pub struct WriteQueue {
     state: WriteState,
     direct_appends_in_flight: TaskCount,
     unacknowledged_direct_appends: TaskCount,
-    /// Whether the partition is in write-back's queue by age, and in one of its queues of due writes.
+    /// Write-back (`storage/writeback`) schedules the segment writes. These say whether the partition is in its queue of those
+    /// that wait until their oldest batch is old enough, and in one of its queues of writes that should start now.
     is_aging: bool,
     is_due: bool,
 }
@@ -294,13 +296,14 @@ impl WriteQueue {
     }
 }
 
-/// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
+/// A whole batch in ring memory. A reader on another thread must first take a lease at `ring_position`, which keeps the ring from
+/// reusing the memory (rule 17).
 #[derive(Clone, Debug)]
 pub struct HotBatch {
     pub base: Offset,
     pub next: Offset,
     pub ring: u32,
-    /// Position of the slot in the ring. The batch is available as long as the ring's floor has not passed it.
+    /// Position of the slot in the ring. The batch is available until the ring releases that position for reuse.
     pub ring_position: u64,
     pub slice: SharedSlice,
 }
@@ -311,7 +314,7 @@ const HOT_COUNT_MIN: usize = 64;
 #[derive(Default)]
 pub struct HotBatches {
     batches: VecDeque<HotBatch>,
-    /// The length after the last scan for stale entries that are stuck after those of other rings.
+    /// The length of `batches` after `evict` last searched all of it. The next search waits until the length has doubled.
     scanned_count: usize,
 }
 

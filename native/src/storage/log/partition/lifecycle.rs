@@ -11,6 +11,10 @@
 //! ```
 //! A partition is removed from its shard while it is `Released` or `Deleting`, or `Arriving` if its creation fails.
 //!
+//! A *shard* is one thread's share of the node's partitions. A partition *moves* between two shards when the old one *releases*
+//! it and the new one *adopts* it. An *operation* is a change other than an append, such as a truncation. A shard's *checkpoint
+//! record* is the stored state of its partitions, from which recovery starts.
+//!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use crate::storage::types::partition_record::PartitionRecord;
@@ -48,7 +52,7 @@ pub enum Transition {
     Arrived,
     Pause,
     Delete,
-    /// The fence entry of a move is durable.
+    /// The old shard's journal has durably recorded that the partition has left it.
     Release,
     /// A partition operation has completed or failed, and the partition is still on this shard.
     OperationEnded,

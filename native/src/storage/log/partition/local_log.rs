@@ -3,6 +3,14 @@
 //! The log's parts must agree on where it starts and ends, so other modules can only read them. Every change is one operation
 //! here, which updates all the parts that it concerns. The operations that also concern the role are reached through `Partition`.
 //!
+//! A batch is *durable* once it is in the write-ahead *journal* or, on a `buffered` topic, in the page cache. It is *unwritten*
+//! until it is in its segment file, and *hot* while readers can still take it from the *ring*, the shared memory in which it
+//! arrived. A *checkpoint* syncs the segments up to the *recovery point*, from which recovery *replays* the journal. It may also
+//! *spill* idle producers and old aborted transactions from memory or its record to files.
+//!
+//! The log's *generation* rises with each compaction pass, whose new files a *swap* puts into the log. The replaced files stay
+//! for a while, so that the log can still be read as it was in an earlier generation.
+//!
 //! "Rule N" refers to the numbered rules in docs/internals/durability.md.
 
 use super::batches::TaskCount;
@@ -147,7 +155,7 @@ impl LocalLog {
     #[must_use]
     pub fn must_roll(&self, size: u64, base: Offset, next_offset: Offset, now_ms: u64) -> bool {
         let Some(active) = self.segments.last().filter(|active| active.generation == Generation::APPENDED) else { return true };
-        // Replay names a segment after its first batch.
+        // Replay names a segment after its first batch, so an empty segment may only take a batch that starts at its base offset.
         if active.size == 0 {
             return active.base != base;
         }
@@ -360,12 +368,13 @@ impl LocalLog {
         self.positions.append_control_entry(sequence)
     }
 
-    /// Applies the second entry of a truncation or reset.
+    /// A truncation or reset journals one entry before it changes the files, and another afterwards. This applies the second.
     pub fn confirm_truncation(&mut self, sequence: Sequence) {
         self.positions.advance_sequence(sequence);
     }
 
-    /// Applies the fence or adopt entry of a move. It changes no file, so the recovery point can include it.
+    /// Applies the journal entry with which the partition leaves or joins this thread's store. It changes no file, so the
+    /// recovery point can include it.
     pub(super) fn apply_move_entry(&mut self, sequence: Sequence) {
         assert!(self.recovery.synced().offset == self.end(), "a log must be synced before it moves (rule 11)");
         self.positions.advance_sequence(sequence);

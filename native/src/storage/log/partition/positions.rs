@@ -194,7 +194,8 @@ pub struct RecoveryPoint {
     synced: LogPosition,
     /// The producer state at `synced`, encoded as in a checkpoint record. Empty if there are no producers.
     producers: Vec<u8>,
-    /// The durable checkpoint records since the producer state may last have changed to another file.
+    /// The number of checkpoint records that have become durable since idle producers last moved to a new file, or a truncation
+    /// may have changed which file is used. Records alternate between two copies, so from 2 on neither refers to an older file.
     records_with_producer_file: u8,
     /// Position in the latest durable checkpoint record. Replay may start here, so no file above it may be removed (rule 7).
     checkpointed: LogPosition,
@@ -330,7 +331,8 @@ impl RecoveryPoint {
     /// Records that the partition has moved to this shard, whose checkpoints do not include it yet.
     pub fn on_adopted(&mut self) {
         (self.checkpointed, self.previously_checkpointed) = Default::default();
-        // The adopt entry provides the sequence once it is durable.
+        // The move's journal entry has no sequence yet. Until `include_entry` sets it, the maximum keeps `is_safe_from_replay`
+        // false.
         self.rewrite_sequence = Sequence(u64::MAX);
     }
 

@@ -81,7 +81,8 @@ impl AbortedIndex {
 
     /// Voids the entries whose markers are below `offset`. Call it when no aborted record is left below that offset.
     pub fn forget_below(&mut self, offset: Offset) {
-        // An index that has nothing to forget stays as it is, so that a partition without transactions stores none.
+        // An empty index keeps its `start`. It then still equals the default, and a partition without transactions needs no space
+        // for them in the checkpoint record.
         if !self.files.is_empty() || !self.recent.is_empty() {
             self.skip_below(offset);
         }
