@@ -245,7 +245,7 @@ impl FastPath {
     /// socket events through `KafkaRequests::take_events`, store events in the store's own queue.
     pub fn run(&mut self, net: &mut Net, store: &mut Store, now: Now, now_us: u64) {
         (self.env.now, self.env.now_us) = (now, now_us);
-        net.set_file_size_per_turn(self.env.catch_up_size_max());
+        net.set_file_size_per_flush(self.env.catch_up_size_max());
         self.env.links.take_deferred_batches();
         self.shard.publish_tails(&mut self.env.links, store);
         self.handle_events_before_timeout(store, now);

@@ -84,7 +84,7 @@ struct Environment {
     /// The earliest time at which a connection may time out.
     deadline_ms: Option<u64>,
     /// Limit on the segment bytes that one connection sends in one iteration of the event loop.
-    file_size_per_turn: usize,
+    file_size_per_flush: usize,
     /// Events that the caller has not taken yet.
     events: VecDeque<NetEvent>,
     diagnostics: Diagnostics,
@@ -144,7 +144,7 @@ impl Net {
                 settings,
                 now_ms: 0,
                 deadline_ms: None,
-                file_size_per_turn: usize::MAX,
+                file_size_per_flush: usize::MAX,
                 events,
                 diagnostics,
                 counters,
@@ -462,8 +462,8 @@ impl Net {
     }
 
     /// Limits the segment bytes that one connection sends in one iteration of the event loop.
-    pub fn set_file_size_per_turn(&mut self, size: usize) {
-        self.env.file_size_per_turn = size;
+    pub fn set_file_size_per_flush(&mut self, size: usize) {
+        self.env.file_size_per_flush = size;
     }
 
     /// See `Sockets::limit_unsent`.

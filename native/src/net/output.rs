@@ -12,7 +12,7 @@
 //! another way.
 //!
 //! File regions are ranges of segment files, so they go to consumers that are catching up. So that they do not delay the thread's
-//! other clients, a connection sends at most `file_size_per_turn` bytes of them in one flush, which is its *turn*. Its socket
+//! other clients, a connection sends at most `file_size_per_flush` bytes of them in one flush. Its socket
 //! then counts as full until the next poll, so the event loop serves everything else first (decision 0044).
 
 use super::connections::{Connection, Connections};
@@ -182,7 +182,7 @@ impl Flusher {
         chunks: &[SendChunk],
         is_full: fn(&Connection) -> Option<bool>,
     ) {
-        self.group(connections, chunks, is_full, env.file_size_per_turn);
+        self.group(connections, chunks, is_full, env.file_size_per_flush);
         while self.gather(chunks) {
             self.send_gathered(sockets, env, chunks);
         }

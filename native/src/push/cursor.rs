@@ -159,7 +159,8 @@ impl<H: Host> Pass<'_, H> {
 /// When a cursor takes its next step.
 #[derive(PartialEq, Eq)]
 pub enum Next {
-    InTurn,
+    /// After the other cursors that are already waiting for a step.
+    Queued,
     /// Once the pushes so far have been sent, and it is known what the sockets have accepted.
     AfterSend,
     /// When something wakes it.
@@ -223,7 +224,7 @@ impl Sender<'_> {
     }
 
     /// Succeeds if a table may send a message. One without rows needs neither credit nor an allowance.
-    pub fn wait_for_turn(&mut self, pass: &Pass<impl Host>, has_rows: bool) -> Result<(), Refusal> {
+    pub fn check_may_send(&mut self, pass: &Pass<impl Host>, has_rows: bool) -> Result<(), Refusal> {
         if !has_rows {
             return self.wait_for_outlet_if(!self.outlet.has_space(pass.host));
         }
@@ -362,7 +363,7 @@ impl Attached<'_> {
             return Ok(self.wait_for_feed(Pace::Live));
         }
         self.cursor.pace = if pace == Pace::Behind { pace } else { Pace::Live };
-        Ok(Next::InTurn)
+        Ok(Next::Queued)
     }
 
     fn wait_for_feed_read(&mut self) -> Result<Next, Refusal> {

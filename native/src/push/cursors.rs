@@ -179,10 +179,10 @@ impl Cursors {
 
     pub fn add_credit(&mut self, id: SubscriptionId, size: i64) {
         self.subscriptions.get_mut(&id).expect("the subscription is open").credit.add(size);
-        self.pass_turn(id);
+        self.offer_credit(id);
     }
 
-    fn pass_turn(&mut self, id: SubscriptionId) {
+    fn offer_credit(&mut self, id: SubscriptionId) {
         let credit = &mut self.subscriptions.get_mut(&id).expect("the subscription is open").credit;
         self.tasks.extend(credit.take_next().into_iter().flatten().map(|place| Task::Step(place.cursor)));
     }
@@ -302,7 +302,7 @@ impl Cursors {
         // The closed cursor may have been next to send, so wake the next waiting one.
         let outlet = *outlet;
         self.wake_outlet(outlet);
-        self.pass_turn(id);
+        self.offer_credit(id);
     }
 
     fn attach(&mut self, id: CursorId) -> Option<Attached<'_>> {
@@ -501,8 +501,8 @@ impl Cursors {
         if let Some(outlet) = attached.sender().outlet_to_wake(pass) {
             self.wake_outlet(outlet);
         }
-        self.pass_turn(subscription);
-        self.tasks.extend((next == Next::InTurn).then_some(Task::Step(id)));
+        self.offer_credit(subscription);
+        self.tasks.extend((next == Next::Queued).then_some(Task::Step(id)));
         next
     }
 

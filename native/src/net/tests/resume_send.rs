@@ -48,7 +48,7 @@ fn a_connection_sends_one_turn_of_file_bytes_for_each_poll_and_delays_no_other()
     let (live_peer, live) = harness.connected();
     let bytes = body(7, 3500);
     let (memory, file) = (buffer_of(&bytes), SharedFile::unlinked(&bytes));
-    harness.net.set_file_size_per_turn(1000);
+    harness.net.set_file_size_per_flush(1000);
     let chunks = [of_file(number, &file, 0, 600), of_file(number, &file, 600, 2900), owned(live, &memory, 3500)];
     let mut unfinished = Vec::new();
     harness.net.send_unbuffered(&chunks, &mut unfinished);

@@ -487,7 +487,7 @@ impl Tables {
                     sender.env.counters.deliveries += u64::from(body.is_some());
                     send_rows(id, RowsHead { subscription, ..head }, body, sender.outlet, pass, sender.env);
                 }
-                (!is_idle).then_some(Next::InTurn)
+                (!is_idle).then_some(Next::Queued)
             }
             Err(Stop::Barrier) => None,
             Err(Stop::Refused(Refusal::Wait(next))) => Some(next),
@@ -586,7 +586,7 @@ fn next_page(
         // A backfill's page (`Need::Send`) waited for credit and for its outlet before TypeScript read it, and does not wait
         // again. Waiting would keep the page in memory that no limit counts.
         let has_waited = *may_overdraw && matches!(need, Need::Send(_));
-        if let Some(Err(refusal)) = (!has_waited).then(|| sender.wait_for_turn(pass, !matches!(need, Need::Nothing))) {
+        if let Some(Err(refusal)) = (!has_waited).then(|| sender.check_may_send(pass, !matches!(need, Need::Nothing))) {
             if let Need::Send(page) = need {
                 // `true` says that the wait may be long, so the table keeps the page only if it cannot read it again.
                 table.hold(page, true);
