@@ -572,8 +572,8 @@ export interface BindingNet {
   /** Returns up to `count_max` connections with the most traffic since the last `mark_traffic`. */
   heaviest(countMax: number): ReadonlyArray<ConnectionTraffic>
   /**
-   * Opens the fast path between these sockets and the stores of all threads. `rings` holds every batch ring, indexed by its
-   * shard and then by the thread that writes to it.
+   * Opens the fast path between these sockets and the stores of all threads. `rings` holds, for each shard, its batch ring
+   * and then the ring of what it follows as a replica.
    */
   openFastPath(store: BindingStore, rings: ReadonlyArray<ReadonlyArray<SharedMemory>>, options: BindingFastPathOptions): BindingFastPath | string
   /** Lets `fast_path` also serve the eligible messages of these WebSocket clients. */
@@ -825,8 +825,8 @@ export interface BindingStore {
    */
   append(partition: number, requestId: number, isCoordinator: boolean, waitsForAll: boolean, batch: Uint8Array, condition?: AppendCondition | undefined | null): Failure | null
   /**
-   * Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability, or
-   * the deletion.
+   * Starts a partition operation: a truncation, log start change or reset to the offset `to`, a change of durability,
+   * the deletion, or the release of a replica that moves to another shard.
    */
   startOperation(partition: number, requestId: number, operation: 'truncate' | 'log-start' | 'reset' | 'delete' | 'release' | 'fsync' | 'buffered', to: number): Failure | null
   /** Applies new topic settings. Absent fields and the durability stay unchanged. */
@@ -872,7 +872,8 @@ export interface BindingStore {
    * - positive: the number of batches found in ring memory, encoded as in `read_abi.rs`
    * - 0: no records yet
    * - -1: the read is pending and completes with an event
-   * - -100 (only with `allow_file_region`): one file region, as lease, file, position, size, base offset and next offset
+   * - -100 (only with `allow_file_region`): one file region, as lease, file, position, size, base offset, next offset and
+   *   leader epoch
    * - otherwise: -1 minus an index into `STORE_CODES`, with three details in `words`
    */
   read(partition: number, requestId: number, offset: number, limit: number, sizeMax: number, allowFileRegion: boolean, words: BorrowedArray): number
