@@ -27,7 +27,9 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     guarded(|| crate::protocol::records::crc32c::crc32c(bytes))
 }
 
-/// See `Prefilter`. Returns null if there are `count` records and all are ruled out.
+/// Speeds up a search for `text` by scanning the raw bytes of a batch's `count` records. Returns one byte for each record: 0 if
+/// it cannot match, and 1 if JavaScript must test it. Returns null if all are 0. `is_field` is set if the search is for a JSON
+/// field. A record beyond `size_max` bytes or `headers_max` headers always gets 1.
 #[napi]
 pub fn prefilter_records(
     records: &[u8],
@@ -179,7 +181,8 @@ fn name_of(violation: Violation) -> &'static str {
     }
 }
 
-/// Infinity means no limit.
+/// What a topic demands of produced records. The last two fields say how far a timestamp may be before or after the node's clock,
+/// and Infinity means no limit.
 #[napi(object, js_name = "TopicRules")]
 pub struct BindingTopicRules {
     pub needs_keys: bool,
@@ -200,7 +203,8 @@ impl From<BindingTopicRules> for TopicRules {
     }
 }
 
-/// The keys and prefixes have one character per byte. Without `keys`, any key is allowed.
+/// What a visitor's token allows it to write. Each character of a key or prefix stands for one byte. Without `keys`, any key is
+/// allowed.
 #[napi(object, js_name = "VisitorRules")]
 pub struct BindingVisitorRules {
     pub keys: Option<Vec<String>>,
@@ -277,7 +281,7 @@ pub fn find_invalid_key(batch: &[u8], partition: u32, partitions_count: u32) -> 
     found.map(|(index, violation)| InvalidKey { index, violation: name_of(violation).to_owned() })
 }
 
-/// Returns the batch to store in place of a visitor's.
+/// Checks a visitor's batch against `rules` and encodes it again. Returns the new batch to store, or why it is refused.
 #[napi]
 pub fn rebuild_visitor_batch(
     batch: &[u8],

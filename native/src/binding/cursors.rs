@@ -92,7 +92,7 @@ pub struct BindingMatcherSpec {
     pub has_partition: bool,
 }
 
-/// The strings of a filter have one character for each byte.
+/// Which records a subscriber wants. Keys, prefixes and headers are binary, so each character stands for one byte.
 #[napi(object, js_name = "SelectionSpec")]
 pub struct BindingSelectionSpec {
     pub name: String,
@@ -142,7 +142,8 @@ pub struct BindingBatchRange {
     pub leader_epoch: i32,
 }
 
-/// See ts/model/read-bounds.ts.
+/// How far compaction has come. It may have removed tombstones below `purgedBelow`, and records that a later one below
+/// `replacedBelow` has replaced. ts/model/read-bounds.ts explains why a reader must know.
 #[napi(object, js_name = "CompactionBounds")]
 pub struct BindingCompactionBounds {
     pub purged_below: Option<i64>,
@@ -306,7 +307,7 @@ impl BindingCursors {
         self.with(|cursors| cursors.add_credit(SubscriptionId(subscription as u64), size));
     }
 
-    /// `sink` is the id of a view, or a matcher.
+    /// Opens a feed. `sink` says where its records go: into the view with this id, or to a new matcher that filters them.
     #[napi]
     pub fn open_feed(
         &mut self,
@@ -327,7 +328,8 @@ impl BindingCursors {
         self.with(|cursors| cursors.open_feed(FeedId(id as u64), spec));
     }
 
-    /// Lets the fast path follow a replica of this node. Returns false if JavaScript must go on supplying its tails.
+    /// Lets native code take a feed's new batches straight from a replica on this node. Returns false if it cannot, and
+    /// JavaScript must then go on passing them to `add_batches`.
     #[napi]
     pub fn watch_local(&self, feed: i64, of: BindingFeedPartition, shard: u32, handle: u32) -> bool {
         let watched = self.with_feeds(|_, feeds, env| {
@@ -370,7 +372,7 @@ impl BindingCursors {
         self.with(|cursors| cursors.on_tail(FeedId(feed as u64), ends.into(), None));
     }
 
-    /// Supplies the batches that follow `from`. They are copied.
+    /// Gives a feed the partition's batches from offset `from` on. The bytes are copied.
     #[napi]
     pub fn add_batches(&mut self, feed: i64, from: i64, range: BindingBatchRange, bytes: &[u8]) {
         let payload = Payload::owned(at(range.base), at(range.next), range.leader_epoch, bytes.to_vec());
@@ -446,14 +448,14 @@ impl BindingCursors {
     }
 }
 
-/// See `ScanStep`.
+/// What a scan needs from its caller next, such as a read or a decompressed batch, or that it has ended.
 #[napi(object, js_name = "ScanStep")]
 pub struct BindingScanStep {
     #[napi(ts_type = "'read' | 'decompress' | 'done' | 'damaged'")]
     pub kind: String,
-    /// An offset, or the position of the batch to decompress.
+    /// For a read, the first offset. For a decompression, the byte position of the batch.
     pub at: i64,
-    /// The number of offsets that are wanted, or the size of the batch.
+    /// For a read, the number of offsets. For a decompression, the batch's size in bytes.
     pub size: i64,
     pub reason: String,
 }
@@ -476,7 +478,8 @@ impl BindingScan {
         guarded(|| act(self.scan.as_mut().expect("the scan is open")))
     }
 
-    /// Returns `None` for a pause. `decompressed` matters only after the step that asked for it.
+    /// Filters more of `batches`. Returns null if the scan has only paused, and must be called again. If the previous step asked
+    /// for a batch to be decompressed, `decompressed` has the result. Otherwise it is ignored.
     #[napi]
     pub fn step(&mut self, batches: &[u8], decompressed: &[u8]) -> Option<BindingScanStep> {
         let plain = |kind: &str, at: i64, size: usize| BindingScanStep {

@@ -32,6 +32,7 @@ pub struct BindingHistorySpec {
 pub struct BindingHistoryProgress {
     pub from: i64,
     pub next: i64,
+    /// In bytes.
     pub scanned_size: i64,
     pub first_timestamp: i64,
     pub last_timestamp: i64,
@@ -42,6 +43,7 @@ pub struct BindingHistoryMatch {
     pub offset: i64,
     pub timestamp: i64,
     pub size: u32,
+    /// False for the match that `count_max` or `size_max` pushed out. `take_batches` does not return that one.
     pub is_kept: bool,
 }
 

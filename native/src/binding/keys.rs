@@ -27,7 +27,7 @@ pub struct LedPartition {
     pub leader_epoch: i32,
 }
 
-/// The key has no record from `end` on. Unless its kind is `unknown`, its latest record is just below.
+/// The key has no record at or above offset `end`. Its latest record is at `end - 1`, unless `kind` is `unknown`.
 #[napi(object)]
 pub struct LatestOffset {
     #[napi(ts_type = "'value' | 'tombstone' | 'unknown'")]
@@ -59,7 +59,7 @@ impl BindingStore {
         self.change(|store| store.limit_latest_offsets(size_max as usize));
     }
 
-    /// See `Store::latest_of`.
+    /// Looks a key up in the leader's map in memory. Returns null if this replica cannot answer as the leader in that epoch.
     #[napi]
     pub fn latest_of(&mut self, led: LedPartition, key: &[u8]) -> Option<KnownKey> {
         guarded(|| {
@@ -79,7 +79,8 @@ impl BindingStore {
         })
     }
 
-    /// See `LatestOffsets::learn`.
+    /// Stores in the map what the caller has found by searching the committed records below `read_until`. It is ignored if the
+    /// map already knows the key's offset, or if the key may have a record at or above `read_until`.
     #[napi]
     pub fn learn_latest(&mut self, led: LedPartition, key: &[u8], found: LatestOffset, read_until: i64) {
         let Ok(id) = partition_id(&led.topic_id, led.partition) else { return };
@@ -90,7 +91,7 @@ impl BindingStore {
         self.change(|store| store.learn_latest(&id, led.leader_epoch, key, found, Offset(read_until as u64)));
     }
 
-    /// See `Transactions::uncommitted`. It covers the records from the last stable offset to the high watermark.
+    /// Lists the ranges of open and aborted transactions between the last stable offset and the high watermark.
     #[napi]
     pub fn uncommitted_ranges(&mut self, led: LedPartition) -> Option<Vec<UncommittedRange>> {
         guarded(|| {

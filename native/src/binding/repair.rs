@@ -16,7 +16,9 @@ use crate::storage::types::{FilePosition, Generation, Offset, RequestId};
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
 
-/// A batch boundary in a segment file. With position 0, it stands for the start of the segment that contains `offset`.
+/// A batch boundary in a segment file. `segment` is the file's base offset, `position` a byte in it, and `offset` that of the
+/// batch there. `generation` and `truncationCount` show whether the log has been compacted or truncated since. With position 0,
+/// the cursor stands for the start of the segment that contains `offset`.
 #[napi(object, js_name = "ScrubCursor")]
 pub struct BindingScrubCursor {
     pub segment: f64,
@@ -47,11 +49,13 @@ pub struct BindingRepairOutcome {
     pub status: RepairStatus,
     /// Bytes that a check read, or that a patch wrote.
     pub size: f64,
-    /// For a check: the first damaged batch, where to continue unless the log ends, and the end of what is in files.
+    /// For a check: the first damaged batch, if there is one.
     pub damage: Option<BindingSegmentDamage>,
+    /// For a check: where the next one continues. Absent at the end of the log.
     pub next: Option<BindingScrubCursor>,
+    /// For a check: the offset up to which the log is in segment files.
     pub log_end: f64,
-    /// For a copy.
+    /// For a copy: the batches that were read.
     pub batches: Option<Uint8Array>,
 }
 
@@ -139,7 +143,8 @@ impl BindingStore {
         })
     }
 
-    /// Says whether a deletion of the partition would be the replacement of a damaged replica.
+    /// Marks the partition as a damaged replica that is about to be deleted and copied again from its leader. Such a deletion
+    /// first saves the segment files if they may hold the only copy of acknowledged records.
     #[napi]
     pub fn set_being_replaced(&mut self, partition: u32, is_being_replaced: bool) {
         self.change(|store| store.set_being_replaced(partition, is_being_replaced));

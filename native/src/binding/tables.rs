@@ -12,7 +12,8 @@
 //!   offsets from `backfill_ranges`. For each range it runs a scan from `scan_for_table`, and passes that to `add_rows`. It ends
 //!   with `end_table_read`.
 //! - A *scan* (`BindingScan`) filters batches that TypeScript reads and passes in. Here it finds the latest record of each
-//!   selected key. `scan_for_latest` creates one for a single lookup without a table, and `found` returns its result.
+//!   selected key. The records that it collects are its *page*, which is full at about `size_max` bytes. `scan_for_latest`
+//!   creates a scan for a single lookup without a table, and `found` returns its result.
 //! - A table that wants only the newest N rows first *ranks* the records by timestamp, partition and offset, to choose its keys.
 //!
 //! The `///` comments here are copied into the generated TypeScript declarations, and the `//` comments are not.
@@ -43,7 +44,7 @@ pub struct BindingBackfillRange {
     pub from: i64,
     pub until: i64,
     pub log_start: i64,
-    /// The records are only ranked, so a missed tombstone does no harm.
+    /// Set if the records are read only to choose the keys of the newest rows. None is sent, so a missed tombstone does no harm.
     pub is_ranked: bool,
 }
 
@@ -52,8 +53,9 @@ pub struct BindingBackfillRange {
 pub struct BindingLatestProgress {
     pub next: i64,
     pub scanned_size: i64,
-    /// See `ReadResult` in ts/model/ports.ts.
+    /// Compaction may have removed a record from the scanned range because a later one, below this offset, replaced it.
     pub replaced_below: i64,
+    /// Set if the scan must return only current values, and the unread part of its range may still replace some. See `resume`.
     pub is_unfinished: bool,
 }
 
@@ -114,7 +116,9 @@ impl BindingCursors {
     /// `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable.
     #[napi]
     pub fn end_barrier(&mut self, view: i64, logs: String, ends: &[f64]) {
-        // `logs` identifies the partitions' logs. Its hash goes into the *checkpoints* from which clients resume their tables.
+        // `logs` has the topic's id, its keys' TTL, and an epoch for each partition that changes when its log may have lost
+        // records. Its hash goes into each *checkpoint*, the offsets from which a client resumes, so that an outdated one is
+        // ignored.
         let convert = |&[start, end]: &[f64; 2]| {
             (end >= 0.0).then(|| PartitionEnds { log_start: at(start as i64), last_stable: at(end as i64) })
         };
@@ -122,17 +126,18 @@ impl BindingCursors {
         self.with(|cursors| cursors.end_barrier(ViewId(view as u64), checkpoint::fingerprint(0, &logs), &ends));
     }
 
-    /// See `Barriers::backdate`.
+    /// Says that the latest barrier proves the view current only as of the earlier time `current_ms`. For a mirror of a topic in
+    /// another cluster, `source_ms` is the time up to which it has that source's writes.
     #[napi]
     pub fn backdate_barrier(&mut self, view: i64, current_ms: f64, source_ms: Option<f64>) {
-        // The latest barrier proves only that the view was current at the earlier time `current_ms`. Either an open transaction
-        // hides records that were committed since, or the topic is a mirror that lags behind its source.
+        // Either an open transaction hides records that were committed since, or the topic is a mirror that lags.
         let source_ms = source_ms.map(|source_ms| source_ms as u64);
         self.with(|cursors| cursors.tables().backdate_barrier(ViewId(view as u64), current_ms as u64, source_ms));
     }
 
-    // Makes the view read a partition again, because its log has lost records or the view may have missed a tombstone. With
-    // `gives_up`, the view skips the partition's existing records, so that only the tables that need an unreadable one fail.
+    // Drops the view's rows of a partition and reads it again, because its log has lost records or the view may have missed a
+    // tombstone. `gives_up` is for a partition with an unreadable record. The view then continues at the end of the log, and each
+    // table reads the older rows itself, so only the tables that need that record fail.
     #[napi]
     pub fn reload_partition(&mut self, view: i64, partition: u32, gives_up: bool) {
         self.with(|cursors| cursors.tables().reload(ViewId(view as u64), partition, gives_up));
@@ -150,13 +155,15 @@ impl BindingCursors {
         self.with(|cursors| cursors.tables().hide_past(CursorId(table as u64)));
     }
 
-    // For one page of a listing in key order: the table may leave out the keys up to this one.
+    // For a listing in key order that continues after `key`: the table may leave out the keys up to this one.
     #[napi]
     pub fn start_after(&mut self, table: i64, key: &[u8]) {
         self.with(|cursors| cursors.tables().start_after(CursorId(table as u64), key));
     }
 
-    /// The arguments are the fields of `StreamRequest` in table.proto.
+    /// Turns a new table into a stream. It starts with the newest `first_count` records. If it later falls too far behind, it
+    /// starts again with the newest `later_count`. Each such start leaves out records older than `window_ms`, and has only the
+    /// first record of each key and partition in each interval of `sample_ms`. A 0 turns either rule off.
     #[napi]
     pub fn make_stream(&mut self, table: i64, first_count: u32, later_count: u32, window_ms: i64, sample_ms: u32) {
         let first = Newest { count: first_count as usize, window_ms, sample_ms: sample_ms.into() };
@@ -187,7 +194,9 @@ impl BindingCursors {
         ranges.map(convert).collect()
     }
 
-    /// The exact keys that the table is reading, unless it has prefixes or too many. Each has one character for each byte.
+    /// Returns the keys that the ranking has chosen for a table of the newest N rows, so that its backfill can read only those.
+    /// While no ranking's result is in use, they are the table's own keys. Returns null if the table reads all keys, a prefix, or
+    /// more than `count_max` keys. Each character of a key stands for one byte.
     #[napi]
     pub fn ranked_keys(&mut self, table: i64, count_max: u32) -> Option<Vec<String>> {
         let source = self.with(|cursors| Arc::clone(cursors.tables().source_of(CursorId(table as u64))));
@@ -203,7 +212,8 @@ impl BindingCursors {
         BindingScan { scan: Some(self.with(|cursors| cursors.scan_for_table(id, at(from)..at(until), size_max as usize))) }
     }
 
-    /// Returns the bytes of the rows.
+    /// Adds the page of a finished scan to the table's next message, and returns the size of those rows in bytes. `log_start`, if
+    /// given, makes the client drop its rows of the partition below that offset.
     #[napi]
     pub fn add_rows(&mut self, table: i64, partition: u32, scan: &mut BindingScan, log_start: Option<i64>) -> u32 {
         let (id, log_start) = (CursorId(table as u64), log_start.map(at));
@@ -247,11 +257,11 @@ impl BindingScan {
         })
     }
 
-    /// See `Scan::resume`. Each key has one character for each byte.
+    /// Lets an unfinished scan read on, to learn whether later records replace the ones in its page. A full page takes no new
+    /// keys, so the result then lists its keys, and the caller need read no others. Otherwise the result is null.
     #[napi]
     pub fn resume(&mut self) -> Option<Vec<String>> {
-        // Lets an unfinished scan read on, to learn whether later records replace the ones that it has found. If its page is
-        // already full, the result lists the only keys that still matter.
+        // JavaScript gets each binary key as a Latin-1 string.
         self.with(|scan| Some(scan.resume()?.map(|key| key.iter().copied().map(char::from).collect()).collect()))
     }
 

@@ -108,8 +108,12 @@ impl Rewrite<'_> {
         mut space: u64,
     ) -> Result<Option<Offset>, CleanError> {
         while let Some(mut segment) = segments.split_off_first() {
+            // A group is a run of neighboring segments that become one file.
             let mut group = Group::new(self.plan, segment, buffer, space);
             let may_stop = loop {
+                // `may_stop` says that this segment may be the last of the pass: either none follows, or the output so far, this
+                // segment and the next together might not fit in `space`, the disk bytes left (`may_crowd_out`). It must be
+                // decided before the copy, because it changes how the segment's last batch is filtered.
                 let may_stop = segments.first().is_none_or(|next| group.may_crowd_out(next));
                 self.copy(disk, segment, &mut group, may_stop).await?;
                 let Some(next) = segments.first().filter(|next| group.wants(next)) else { break may_stop };
@@ -120,6 +124,7 @@ impl Rewrite<'_> {
                 space -= replacement.size;
                 self.replacements.push(replacement);
             }
+            // The pass may stop only after a segment that was copied with `may_stop`.
             if may_stop && !self.replacements.is_empty() && segments.first().is_some_and(|next| next.size > space) {
                 return Ok(Some(segment.next));
             }
@@ -136,6 +141,8 @@ impl Rewrite<'_> {
     ) -> Result<(), CleanError> {
         let mut reader = SegmentReader::open(disk, segment, &mut self.buffers).await?;
         while let Some(batch) = reader.next(disk).await? {
+            // The filter normally drops a batch whose records are all obsolete. If the pass may end with this batch, it keeps the
+            // empty header, so that followers still learn at which offset the compacted range ends.
             let is_last = may_stop && batch.place.position + batch.bytes.len() as u64 == segment.size;
             match self.filter.apply(&batch, is_last)? {
                 Filtered::Unchanged => group.push(disk, batch.bytes, batch.place).await?,

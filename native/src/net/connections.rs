@@ -27,7 +27,8 @@ pub struct RecvCursor {
     /// `start..end` is the range of received bytes not yet delivered as frames.
     pub start: usize,
     pub end: usize,
-    /// `base` is where receiving started when the buffer was last empty, and `until` is how far that receive was meant to go.
+    /// Positions in the buffer. When it was last empty, a receive was given the space `base..until`, sized for the bytes that the
+    /// connection was expected to send. If `end` reaches `until`, that estimate is doubled, up to a limit.
     pub base: usize,
     pub until: usize,
 }
@@ -107,6 +108,7 @@ pub struct Input {
     pub has_ended: bool,
     /// EOF was read.
     pub is_eof: bool,
+    /// The connection is in the queue of those that wait for a turn to receive bytes and deliver frames.
     pub is_queued: bool,
     /// No input is read or delivered (`Net::set_muted`).
     pub is_muted: bool,

@@ -78,7 +78,7 @@ enum SocketState {
     Writable,
     Full,
     /// The socket has space, but the connection has sent its share of file bytes.
-    TurnEnded,
+    FileLimitReached,
     /// The socket has space, but the next chunk cannot be sent from its file.
     Unreadable,
     Failed(IoError),
@@ -188,7 +188,7 @@ impl Flusher {
         }
         for entry in &mut self.entries {
             // The socket is not really full, so no writable event would come. Watching it again makes the next poll report it.
-            if entry.state == SocketState::TurnEnded {
+            if entry.state == SocketState::FileLimitReached {
                 entry.state = sockets.watch(entry.socket, entry.number).map_or_else(SocketState::Failed, |()| SocketState::Full);
             }
             let connection = connections.live(entry.number);
@@ -285,7 +285,7 @@ impl Flusher {
             let Some(first) = entry.next else { continue };
             if let Source::File(span) = chunks[first as usize].source {
                 if entry.file_size_left == 0 {
-                    entry.state = SocketState::TurnEnded;
+                    entry.state = SocketState::FileLimitReached;
                     continue;
                 }
                 let span = FileSpan { size: entry.file_size_left.min(span.size - entry.at), ..span.from(entry.at) };

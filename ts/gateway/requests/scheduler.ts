@@ -51,7 +51,10 @@ export interface SchedulerPorts {
   readonly cluster: Pick<ClusterWatch, 'view'>;
   readonly authorizer: Authorizer;
   readonly clock: Clock;
-  /** Runs a callback after the event loop's pending events. It may run sooner on a quiet thread if `hasSteps` is false. */
+  /**
+   * Runs a callback later. `hasSteps` says that some sender still has work queued. The callback then always waits for the event
+   * loop's pending events (`setImmediate`). Otherwise a thread that has little to do may skip that wait.
+   */
   readonly nextIteration: (callback: () => void, hasSteps: boolean) => void;
   readonly log: DebugLog;
   readonly count: RequestCounts;
@@ -83,8 +86,9 @@ const responseSizePerElement = 512;
 
 /**
  * Returns the sender: the key under which clients are scheduled and throttled together. A user's scoped tokens have another
- * key than the user, so their holders cannot delay that user. Each visitor has its own, after a line break, which no name
- * contains.
+ * key than the user, so their holders cannot delay that user. Each visitor, an untrusted client such as a web page, gets a key of
+ * its own: `tokens of alice`, a line break, and the visitor's name. No user name has a line break, so that key cannot equal
+ * another user's.
  */
 export function senderOf(principal: Principal): string {
   const { name, host, scope, visitor } = principal;

@@ -301,6 +301,8 @@ export class Scheduler implements SchedulerService {
     if (author === undefined || routeOf(this.#ports, topic) === undefined) return { count: timers.length };
     const runs = timers.map((timer) => ({ id: timer.id, size: timer.size, isPaused: paused.has(timer) }));
     const waiting = runs.length === 0 ? undefined : paused.authors.get(author);
+    // `waitReason` is why this author's jobs are paused, if they are. It is left out once the author is in `resuming`, the set of
+    // paused authors that have been found able to write again.
     const waitReason = waiting === undefined || paused.resuming.has(waiting) ? undefined : waiting.reason;
     return this.#ports.permitRuns({ topic: topic.name, author, runs, waitReason });
   }
@@ -395,6 +397,8 @@ export class Scheduler implements SchedulerService {
   }
 
   #send(jobs: TopicJobs, batches: readonly OutgoingBatch[]): void {
+    // If a batch is rejected, its records are retried in batches of one. Those wait in `replacement` until the scheduler's next
+    // iteration has stored them as the batches in flight, and only then are they sent.
     const replace = (others: readonly OutgoingBatch[]) => {
       jobs.replacement = others;
       return this.#nextIteration();
@@ -414,6 +418,7 @@ export class Scheduler implements SchedulerService {
     for (const jobs of this.#topics.values()) {
       const [first] = jobs.timers.loaded;
       count += jobs.count;
+      // Paused authors that may write again have jobs to try at once.
       if (jobs.sending === undefined && jobs.paused.resuming.size > 0) nextMs = nowMs;
       if (first === undefined) continue;
       const dueMs = routeOf(this.#ports, jobs.topic) === undefined ? nowMs : timeOf(first.position);

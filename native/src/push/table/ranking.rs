@@ -81,9 +81,9 @@ impl Ranking {
         self.conditions == (view.version(), view.is_complete()) && has_changes && !lacks_rows
     }
 
-    /// Returns true if a table that starts to load now should use this ranking. The table would get the tombstones since `mark`,
-    /// and from an incomplete view also the values of that time. It must get nothing that was replaced or deleted up to
-    /// `past_until`.
+    /// Returns true if a table that starts to load now should share this ranking. Sharing takes the table back to `mark`: it gets
+    /// the tombstones since then, and from an incomplete view also the values of that time. So `mark` must not be too old for a
+    /// table with `past_until`, whose client may see nothing that was replaced or deleted up to that change.
     pub fn may_join(&self, view: &View, past_until: Option<Sequence>) -> bool {
         let shows_past = past_until > Some(self.mark.sequence) && (!view.is_complete() || view.deleted_at() > self.mark.sequence);
         self.is_valid(view)
@@ -154,7 +154,8 @@ impl Ranking {
         assert!(self.keys.first_key_value().is_none_or(|(lowest, _)| *lowest >= self.floor), "no kept row is below the floor");
         self.ranks = HashMap::new();
         let keys = std::mem::take(&mut self.keys).into_values().map(|key| Box::<[u8]>::from(&*key));
-        // A set has no exact keys of this length. Such a key was selected by a prefix, which also selects all that start with it.
+        // A `KeySet` holds no exact key longer than `KEY_SIZE_MAX`, so such a key goes in as a prefix. That selects nothing
+        // unwanted: the table itself selected the key by a prefix, which also matches every key that starts with it.
         let (long, short) = keys.partition(|key| key.len() > KEY_SIZE_MAX);
         let filter = Filter { keys: Some(KeySet::new(short, long)), headers: Vec::new() };
         self.found = Some(Arc::new(Selection { id: self.id, filter, name: String::new(), interval_ms: 0, last: 0 }));

@@ -216,7 +216,8 @@ impl RecentRecords {
         let (mut starts, mut taken_count, mut size): (Vec<Offset>, _, _) = (view.offsets().collect(), 0, 0);
         let (mut rows, mut sample_rows) = (Vec::<&[u8]>::new(), HashMap::new());
         for entry in certain.map(|(.., sequence)| self.at(*sequence)) {
-            // An older record of the same interval replaces the sample.
+            // With `sample_ms`, only the first record of each key, partition and interval is kept. The matches come newest first,
+            // so each one replaces the one that was kept for its interval.
             let sample = entry.timestamp.checked_div_euclid(sample_ms).map(|interval| (entry.partition, &entry.key, interval));
             let index = sample.map_or(rows.len(), |sample| *sample_rows.entry(sample).or_insert(rows.len()));
             size = size + entry.encoded.len() - rows.get(index).map_or(0, |row| row.len());

@@ -1,27 +1,33 @@
 //! Decides what one table sends next. This is a state machine, and does no I/O.
 //!
 //! A *table* keeps a client's copy of some keys of a topic (its *selection*) up to date. It reads them from the *view*, the
-//! node's copy in memory of each key's latest record (its *row*). The view numbers its changes, and the table's *position* is the
-//! number up to which the client has them all. A table first *loads* the rows that exist, and then follows the changes, one
-//! *page* (a message's rows) at a time.
+//! node's copy in memory of each key's latest record (its *row*). The view numbers its changes. For each message, `tables.rs`
+//! calls `plan` to learn which *page* of rows to read, `advance` to move past that page, and `message_head` for the flags.
 //!
-//! - A *barrier* asks the leaders where their logs end. It is *reached* once the view has read that far, and *confirmed* if no
-//!   partition was unavailable. A table is *live* if it keeps up with a view that has a recent confirmed barrier, or else
-//!   *stale*.
-//! - A *scan* visits the selection's keys in the view. A view that does not fit in memory is *incomplete*, and *forgets* old
-//!   changes. The table then needs a *backfill*, in which TypeScript reads the rows from the partitions' logs.
-//! - A *checkpoint* is a list of offsets with which a client that reconnects gets only the later rows.
-//! - A table with `last` loads only the newest rows, whose keys a *ranking* finds. A *stream* wants every record instead of rows.
+//! One table's life shows how the fields work together. `state` says where the next page comes from, `load` whether the client
+//! has its first full copy, and `sync` whether it still waits to hear that it has every write from before its request.
 //!
-//! ```text
-//!   Opening ─► (Ranking, with `last`) ─► Scanning, Backfilling or Newest ─► Following ◄─► Scanning or Backfilling, to catch up
-//! ```
+//! 1. The client opens the table: `state` is `Opening`, `barrier` is 7, and `sync` is `AwaitsBarrier`. A *barrier* asks the
+//!    leaders where their logs end. It is *reached* once the view has read that far, and *confirmed* if every leader answered.
+//! 2. Barrier 7 is confirmed at change 38. `plan` starts the *load*: `goal` becomes 38, `load` `ResetPending`, `state`
+//!    `Scanning`, and `sync` `AwaitsRows`. A *scan* visits the selection's keys in the view.
+//! 3. The first page is read at change 40. Its message has `is_reset` and `is_partial`, and `load` becomes `Running`.
+//! 4. The last page is read at change 55, so `newest_sent` is 55. But a key of the first page may have changed at 47, so
+//!    `position`, up to which the client has every change, becomes only 40. `state` becomes `Following`.
+//! 5. `position` has passed `goal`, so that page's message has `is_synced` and no `is_partial`. `load` becomes `Finished`, and
+//!    `sync` `NotAsked`. The next pages have the changes after 40. A row may thus be sent twice, but none is missed.
+//! 6. The table keeps up, and the view has a recent confirmed barrier. So a message says that the table is *live*, the opposite
+//!    of *stale*, and `load` becomes `HasBeenLive`.
+//! 7. The client stalls at `position` 60 while the view goes on to 9000. The selection has only 200 rows (`extent`), so
+//!    `choose_source` scans them for changes, which is shorter. `state` is `Scanning` and then `Following`; `load` is unchanged.
 //!
-//! The view keeps changing during a scan. Say the first page is read at change 40, and the last at 55. A key of the first page
-//! may have changed at 47. So the position after a scan is that of its oldest page, here 40, and the table follows the changes
-//! from there. A row may be sent twice, but none is missed.
+//! Steps 2 and 7 can take other routes (see "A table" in docs/internals/tables.md):
 //!
-//! For each message, the scheduler (`tables.rs`) calls `plan` and gets the page that it asks for. It then calls `advance` to move
+//! - A view that does not fit in memory is *incomplete*, and *forgets* old changes. TypeScript then reads the rows from the
+//!   partitions' logs (`Backfilling`).
+//! - A client that reconnects brings a *checkpoint*, a list of offsets. It keeps its rows, and loads only the later ones.
+//! - A selection with `last: 50` first finds the keys of its 50 newest rows (`Ranking`), and loads only those.
+//! - A *stream* is a table that wants every record, not only rows. Its load is one page of the latest records (`Newest`).
 //! the position, and `message_head` for the flags. See "A table" in docs/internals/tables.md.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
@@ -61,8 +67,8 @@ enum State {
     Opening(Box<[u8]>),
     /// The table sends the view's changes, until it falls too far behind. `is_chasing` is set if the last page left some unsent.
     Following { is_chasing: bool },
-    /// The table waits for its ranking to finish. This is `None` until the table may send, because a ranking that it joined
-    /// earlier would grow old while the client's flow control holds it back.
+    /// The table waits for its ranking, which tables with the same selection share. It is `None` until the first call of `rank`,
+    /// which comes only when the client can take a message. A ranking chosen sooner could be outdated by then.
     Ranking(Option<Rc<RefCell<Ranking>>>),
     /// A stream loads the newest records. That takes one page, which ends this state.
     Newest(Newest),
@@ -200,7 +206,7 @@ pub struct Table {
     /// The table is not live before this change. The earlier ones may be of any age, because the view was stale or this thread
     /// stalled.
     live_from: Sequence,
-    /// The client may have rows of this change, which is later than `position` after a scan.
+    /// The latest change at which a sent page was read (step 4 above). An older page could overwrite newer rows at the client.
     newest_sent: Sequence,
     /// The number of the barrier that the table needs.
     barrier: u64,
@@ -259,8 +265,8 @@ impl Table {
         (self.past_until, self.state) = (Some(Sequence::default()), State::Opening(Box::default()));
     }
 
-    /// Makes the table a stream. Call it before `sync`. A stream hides the past too, because a page from before its barrier would
-    /// start earlier than its client has asked.
+    /// Makes the table a stream. Call it before `sync`. Tables share cached pages, and one read before this stream opened would
+    /// have records that are no longer among the newest. `hide_past` makes `may_share` refuse such a page.
     pub fn make_stream(&mut self, first: Newest, later_count: usize) {
         self.stream = Some((first, later_count));
         self.hide_past();
@@ -276,6 +282,7 @@ impl Table {
         self.sync = SyncRequest::AwaitsBarrier;
     }
 
+    /// Keeps the table stale until its position has reached this change.
     pub fn catch_up_with(&mut self, sequence: Sequence) {
         self.live_from = sequence;
     }
@@ -334,6 +341,7 @@ impl Table {
             let offsets = checkpoint::decode(checkpoint, self.fingerprint(view), view.offsets());
             self.start_load(view, offsets.filter(|_| !self.lacks_partition).map(Offsets::from), now_ms);
         }
+        // Move `sync` on. `source_ms` is set only for a mirror, so any other topic passes both steps at once.
         let confirmed = barriers.confirmed();
         if self.sync == SyncRequest::AwaitsBarrier && !self.lacks_partition && confirmed.number >= self.barrier {
             self.sync = SyncRequest::AwaitsSource(confirmed.started_ms);
@@ -371,6 +379,8 @@ impl Table {
         match &self.state {
             State::Scanning(scan) => Need::Page(Query::Scan(scan.wanted.clone(), scan.place.clone())),
             State::Newest(newest) => {
+                // The query is also the key of the page cache. The sum of the log starts is only a version number in that key: it
+                // changes when records are deleted, so a cached page that still has them is not found again.
                 let log_starts = (0..).zip(view.offsets()).map(|(partition, _)| view.log_start(partition).0);
                 Need::Page(Query::Newest(*newest, log_starts.fold(0, u64::wrapping_add)))
             }
@@ -384,10 +394,12 @@ impl Table {
     fn choose_source(&mut self, view: &View, now_ms: u64) {
         let forgotten = view.forgotten();
         let changes_count = view.head().sequence.0 - self.position.sequence.0;
+        // With `last`, a table that is far behind loads the newest rows again instead of sending every change.
         let may_skip = self.load == Load::HasBeenLive && self.selection.last > 0;
         if may_skip && self.lag_ms(now_ms) > STALE_ABOVE_MS && changes_count > CHANGES_MAX + self.selection.last as u64 {
             self.start_load(view, None, now_ms);
         }
+        // Give up a scan if the view has dropped rows that it needs. A scan for changes gets another source below.
         if let State::Scanning(scan) = &self.state {
             match scan.wanted {
                 Wanted::ChangedAfter(_) if forgotten > scan.forgotten_max => self.state = State::Following { is_chasing: false },
@@ -406,9 +418,9 @@ impl Table {
             }
             return;
         }
-        // The view has dropped changes that the table lacks. A backfill can read them from the log, but not if the table hides
-        // the past and is still before `past_until`, as it can be after sharing another table's older ranking. It would get
-        // replaced values, so it loads again.
+        // If `since < forgotten`, the view has dropped changes that the table lacks. An incomplete view's table backfills them
+        // from the log, which also has replaced values. Say the table is at change 90, because it shared an older ranking, and
+        // must hide what was replaced up to 100 (`past_until`). A backfill from 90 could reveal that, so it loads again.
         if since < forgotten && (view.is_complete() || self.past_until > Some(since)) {
             self.start_load(view, None, now_ms);
         } else if since < forgotten {
@@ -612,6 +624,7 @@ impl Table {
         let is_at_goal = self.has_reached_goal();
         let (is_reset, has_loaded) = (self.load == Load::ResetPending, is_at_goal && self.is_loading());
         self.load = if has_loaded { Load::Finished } else { self.load };
+        // After a backfill, the client's copy stays partial until the table has reached `goal`.
         let lacks_rows = self.goal_barrier.is_some() || (self.told_partial && self.position.sequence < self.goal);
         let is_partial = self.is_loading() || lacks_rows || matches!(self.state, State::Backfilling(_));
         let is_synced = is_at_goal && self.sync == SyncRequest::AwaitsRows && !self.lacks_partition;
@@ -622,6 +635,7 @@ impl Table {
         if is_synced {
             self.sync = SyncRequest::NotAsked;
         }
+        // A small table gets no checkpoint, because loading it again is cheap.
         let is_large = self.extent.size >= CHECKPOINT_SIZE_MIN && self.selection.last == 0;
         let mut checkpoint = Vec::new();
         if is_at_goal

@@ -67,9 +67,10 @@ struct Partition {
     /// The view has applied every record below this offset.
     next: Offset,
     /// No barrier is reached until `next` gets here. Say a read has left out key `a` at offset 40, because offset 120 replaces
-    /// it. The view then lacks `a` until it has read 120. Both the key index and compaction leave out such records.
+    /// it. The view then lacks `a` until it has read 120. Compaction removes such records, and a read that uses the log's index
+    /// of keys skips them.
     scanned_until: Offset,
-    /// Set if the view ignores the partition's history. The next barrier then sets `next`.
+    /// Set if the view skips the records that the partition already has. The next barrier then sets `next` from the log's end.
     skips_to_end: bool,
     log_start: Offset,
     /// The last change in which rows below `log_start` were removed.
@@ -199,7 +200,8 @@ impl View {
         self.recent().map_or(self.rows.size(), RecentRecords::size)
     }
 
-    /// The last change that was dropped although the log still has it.
+    /// The last change that the view has dropped from memory although the log still has it. A table that has not sent this change
+    /// yet cannot catch up from the view.
     pub fn forgotten(&self) -> Sequence {
         self.recent().map_or(self.rows.forgotten(), RecentRecords::forgotten)
     }
@@ -289,7 +291,7 @@ impl View {
         self.watches.by_selection[&selection].since.as_ref().unwrap_or(&self.head)
     }
 
-    /// Returns `unchanged_until`. The member is notified again at the next change.
+    /// Returns `unchanged_until`, after which the member's tables must read. The selection's next match wakes the member again.
     pub fn take(&mut self, selection: u64) -> Mark {
         self.watches.take(selection).unwrap_or_else(|| self.head.clone())
     }
@@ -468,7 +470,8 @@ impl View {
     }
 
     /// Reads the partition again, because its log has lost records or the view may have missed a tombstone.
-    /// With `gives_up`, it skips the partition's history, so that only the tables that need an unreadable record fail.
+    /// `gives_up` is for a partition with an unreadable record. The view then skips to the end of the log, and tables backfill
+    /// the older rows, so only those that need that record fail.
     pub fn reload(&mut self, partition: u32, gives_up: bool) {
         if let Some(recent) = &mut self.recent {
             *recent = RecentRecords::after(self.head.sequence);
@@ -542,8 +545,8 @@ impl View {
             drop(std::thread::Builder::new().name("view-drop".to_owned()).spawn(move || drop(rows)));
         }
         // If the view is still loading, or a partition is unavailable, it has old records left to read and now no room for them.
-        // If a sweep is unfinished, the rows that said which tables to wake are gone. In each case the view skips to the ends of
-        // the logs, and all tables load again.
+        // An unfinished sweep needs the rows that were just freed, because their keys tell it which tables to wake. In each case
+        // the view skips to the ends of the logs, and all tables load again.
         if self.is_loading() || !self.barriers.unavailable().is_empty() || !self.unswept.is_empty() {
             self.partitions.iter_mut().for_each(|state| state.skips_to_end = true);
             self.restart_tables();

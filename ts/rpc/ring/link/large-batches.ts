@@ -11,8 +11,8 @@ export interface LinkPort<Out, In> {
 }
 
 /**
- * A batch too large for any ring, sent to the shard by message port. Its acknowledgement comes through the reply ring like
- * any other.
+ * A batch too large for any ring, sent to the shard by message port. Its acknowledgement comes through the ring that carries all
+ * of the shard's replies.
  */
 export interface LargeAppend {
   readonly handle: number;

@@ -1,5 +1,10 @@
-// Encodes a gateway's transaction calls to a shard, and decodes the replies. `TransactionPort` in ts/model/ports.ts says what the
-// calls mean, and layout.ts lists their arguments. Those are sent as words, which are 64-bit floats.
+// Encodes the transaction calls of a gateway, which serves client connections, to a shard, which stores partitions, and decodes
+// the replies. `TransactionPort` in ts/model/ports.ts says what the calls mean, and layout.ts lists their arguments. Those are
+// sent as words, which are 64-bit floats. A handle is the shard's number for a partition.
+//
+// The two threads talk through rings, which are one-way queues in shared memory. The request ring carries calls, the reply ring
+// their answers, and the batch ring produced batches. Readers at the end of a log get recent batches straight from the batch
+// ring's memory, so a marker, which commits or aborts a transaction, is sent through that ring too.
 
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -29,7 +34,7 @@ export interface ShardRequests {
 /** Used if the caller names no coordinator epoch. No marker can be from a later coordinator, so that check always passes. */
 const coordinatorEpochMax = 2 ** 31 - 1;
 
-/** A gateway's transaction calls to one shard. Markers go through the batch ring, so tailing readers find them in memory. */
+/** A gateway's transaction calls to one shard. */
 export class TransactionCalls implements TransactionPort {
   readonly #shard: ShardRequests;
 
@@ -39,6 +44,7 @@ export class TransactionCalls implements TransactionPort {
 
   beginVerification(handle: number, producer: ProducerIdentity, baseSequence: number, done: Done<'open' | number>): SubmitStatus {
     const words = [producer.producerId, producer.producerEpoch, baseSequence];
+    // The guard is a number to pass to `confirmVerification`. The shard sends 0 if the transaction is already open.
     const decode = ([guard = 0]: Float64Array) => ok<'open' | number>(guard === 0 ? 'open' : guard);
     return this.#shard.request({ kind: requestKind.beginVerification, handle, words, replySize: 0, decode }, done);
   }
@@ -58,7 +64,8 @@ export class TransactionCalls implements TransactionPort {
   writeMarker(handle: number, marker: TransactionMarker, done: Done<Appended>): SubmitStatus {
     const flags = marker.transactionVersion >= 2 ? markerFlag.strict : markerFlag.classic;
     const status = this.#shard.appendMarker(handle, marker, flags, done);
-    // `blocked` means that an oversize batch of this partition is in flight, which the marker must not overtake.
+    // The status can also be `blocked`: an earlier batch of this partition was too large for the ring, and is still on its way by
+    // message port. The marker must not overtake it, so the caller is told `full`, and tries again later.
     return status === 'accepted' || status === 'closed' ? status : 'full';
   }
 

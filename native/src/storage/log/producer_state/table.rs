@@ -269,7 +269,9 @@ impl ProducerTable {
         for (id, is_spilled) in &mut unsaved {
             *is_spilled = self.row_of(*id).is_none_or(|row| {
                 let producer = &mut self.rows[row as usize];
-                // A producer with more than five batches stays unsaved, because a snapshot shortens only unsaved producers.
+                // A producer can have more than the usual five batches while some are uncommitted, in case those are truncated.
+                // The extra ones are dropped when a snapshot is taken, but that step visits only the unsaved list. So such a
+                // producer must stay on the list, or it would keep them.
                 let is_final = producer.last_offset() < offset && producer.batches.len() <= BATCHES_RETAINED;
                 producer.saved = if is_final { Saved::Current } else { Saved::Outdated };
                 producer.batches.shrink_to(if is_final { 0 } else { usize::MAX });
