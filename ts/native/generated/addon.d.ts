@@ -105,13 +105,17 @@ export interface Addon {
   parseRequestHead(bytes: Uint8Array): RequestHead | null
   /** Pins the calling thread to one core. Returns an error message on failure. */
   pinToCore(core: number): string | null
-  /** See `Prefilter`. Returns null if there are `count` records and all are ruled out. */
+  /**
+   * Speeds up a search for `text` by scanning the raw bytes of a batch's `count` records. Returns one byte for each record: 0 if
+   * it cannot match, and 1 if JavaScript must test it. Returns null if all are 0. `is_field` is set if the search is for a JSON
+   * field. A record beyond `size_max` bytes or `headers_max` headers always gets 1.
+   */
   prefilterRecords(records: Uint8Array, count: number, text: string, isField: boolean, sizeMax: number, headersMax: number): Uint8Array | null
   probeDirectory(path: string): BindingDirectory
   /** Opens the socket backend that the Kafka listener would use. */
   probeSockets(): BindingSockets
   probeUring(): BindingUring
-  /** Returns the batch to store in place of a visitor's. */
+  /** Checks a visitor's batch against `rules` and encodes it again. Returns the new batch to store, or why it is refused. */
   rebuildVisitorBatch(batch: Uint8Array, rules: VisitorRules, partition: number, partitionsCount: number, nowMs: number): Uint8Array | VisitorRefusal
   /**
    * Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies
@@ -176,7 +180,7 @@ export interface BackfillRange {
   readonly from: number
   readonly until: number
   readonly logStart: number
-  /** The records are only ranked, so a missed tombstone does no harm. */
+  /** Set if the records are read only to choose the keys of the newest rows. None is sent, so a missed tombstone does no harm. */
   readonly isRanked: boolean
 }
 
@@ -259,16 +263,19 @@ export interface BindingCursors {
   openSubscription(id: number, spec: SubscriptionSpec, selection?: SelectionSpec | undefined | null): void
   closeSubscription(id: number): void
   addCredit(subscription: number, size: number): void
-  /** `sink` is the id of a view, or a matcher. */
+  /** Opens a feed. `sink` says where its records go: into the view with this id, or to a new matcher that filters them. */
   openFeed(id: number, of: FeedPartition, ends: FeedEnds, sink?: number | MatcherSpec | undefined | null): void
-  /** Lets the fast path follow a replica of this node. Returns false if JavaScript must go on supplying its tails. */
+  /**
+   * Lets native code take a feed's new batches straight from a replica on this node. Returns false if it cannot, and
+   * JavaScript must then go on passing them to `add_batches`.
+   */
   watchLocal(feed: number, of: FeedPartition, shard: number, handle: number): boolean
   /** Like `watch_local`, for a leader on another node. It needs a replication link to that shard. */
   watchRemote(feed: number, of: FeedPartition, leader: PeerShard): boolean
   closeFeed(id: number): void
   ends(feed: number): FeedEnds
   setEnds(feed: number, ends: FeedEnds): void
-  /** Supplies the batches that follow `from`. They are copied. */
+  /** Gives a feed the partition's batches from offset `from` on. The bytes are copied. */
   addBatches(feed: number, from: number, range: BatchRange, bytes: Uint8Array): void
   endFeedRead(feed: number, hasFailed: boolean): void
   breakFeed(id: number): void
@@ -293,22 +300,36 @@ export interface BindingCursors {
   startBarrier(view: number, nowMs: number): void
   /** `ends` has two numbers for each partition: its log start and last stable offset, or -1 if it is unavailable. */
   endBarrier(view: number, logs: string, ends: Float64Array): void
-  /** See `Barriers::backdate`. */
+  /**
+   * Says that the latest barrier proves the view current only as of the earlier time `current_ms`. For a mirror of a topic in
+   * another cluster, `source_ms` is the time up to which it has that source's writes.
+   */
   backdateBarrier(view: number, currentMs: number, sourceMs?: number | undefined | null): void
   reloadPartition(view: number, partition: number, givesUp: boolean): void
   /** A table has the id of its subscription. */
   openTable(id: number, view: number, checkpoint: Uint8Array): void
   hidePast(table: number): void
   startAfter(table: number, key: Uint8Array): void
-  /** The arguments are the fields of `StreamRequest` in table.proto. */
+  /**
+   * Turns a new table into a stream. It starts with the newest `first_count` records. If it later falls too far behind, it
+   * starts again with the newest `later_count`. Each such start leaves out records older than `window_ms`, and has only the
+   * first record of each key and partition in each interval of `sample_ms`. A 0 turns either rule off.
+   */
   makeStream(table: number, firstCount: number, laterCount: number, windowMs: number, sampleMs: number): void
   syncTable(id: number): void
   closeTable(id: number): void
   backfillRanges(table: number): ReadonlyArray<BackfillRange>
-  /** The exact keys that the table is reading, unless it has prefixes or too many. Each has one character for each byte. */
+  /**
+   * Returns the keys that the ranking has chosen for a table of the newest N rows, so that its backfill can read only those.
+   * While no ranking's result is in use, they are the table's own keys. Returns null if the table reads all keys, a prefix, or
+   * more than `count_max` keys. Each character of a key stands for one byte.
+   */
   rankedKeys(table: number, countMax: number): ReadonlyArray<string> | null
   scanForTable(table: number, from: number, until: number, sizeMax: number): BindingScan
-  /** Returns the bytes of the rows. */
+  /**
+   * Adds the page of a finished scan to the table's next message, and returns the size of those rows in bytes. `log_start`, if
+   * given, makes the client drop its rows of the partition below that offset.
+   */
   addRows(table: number, partition: number, scan: BindingScan, logStart?: number | undefined | null): number
   restartRange(table: number): void
   endTableRead(table: number): void
@@ -709,7 +730,10 @@ export interface BindingRingWriter {
 }
 
 export interface BindingScan {
-  /** Returns `None` for a pause. `decompressed` matters only after the step that asked for it. */
+  /**
+   * Filters more of `batches`. Returns null if the scan has only paused, and must be called again. If the previous step asked
+   * for a batch to be decompressed, `decompressed` has the result. Otherwise it is ignored.
+   */
   step(batches: Uint8Array, decompressed: Uint8Array): ScanStep | null
   onRead(from: number, range: BatchRange, bounds: CompactionBounds): void
   finish(): CaughtUp
@@ -720,7 +744,10 @@ export interface BindingScan {
   takeBatches(count: number, leaderEpoch: number): ReadonlyArray<Uint8Array>
   skipTo(logStart: number, next: number): void
   progress(): LatestProgress
-  /** See `Scan::resume`. Each key has one character for each byte. */
+  /**
+   * Lets an unfinished scan read on, to learn whether later records replace the ones in its page. A full page takes no new
+   * keys, so the result then lists its keys, and the caller need read no others. Otherwise the result is null.
+   */
   resume(): ReadonlyArray<string> | null
   found(): LatestRecord | null
 }
@@ -787,11 +814,14 @@ export interface BindingStore {
   closeKeyIndex(partition: number, deletesFiles: boolean): void
   keyIndexCounters(): KeyIndexCounters
   limitLatestOffsets(sizeMax: number): void
-  /** See `Store::latest_of`. */
+  /** Looks a key up in the leader's map in memory. Returns null if this replica cannot answer as the leader in that epoch. */
   latestOf(led: LedPartition, key: Uint8Array): KnownKey | null
-  /** See `LatestOffsets::learn`. */
+  /**
+   * Stores in the map what the caller has found by searching the committed records below `read_until`. It is ignored if the
+   * map already knows the key's offset, or if the key may have a record at or above `read_until`.
+   */
   learnLatest(led: LedPartition, key: Uint8Array, found: LatestOffset, readUntil: number): void
-  /** See `Transactions::uncommitted`. It covers the records from the last stable offset to the high watermark. */
+  /** Lists the ranges of open and aborted transactions between the last stable offset and the high watermark. */
   uncommittedRanges(led: LedPartition): ReadonlyArray<UncommittedRange> | null
   /** Starts to verify about `size_max` bytes of a segment. Returns false if the store is closed. */
   checkSegment(partition: number, requestId: number, from: ScrubCursor, sizeMax: number): boolean
@@ -799,7 +829,10 @@ export interface BindingStore {
   copyBatches(partition: number, requestId: number, offset: number, sizeMax: number): boolean
   /** Starts to overwrite damage with another replica's batches. Returns false if the store is closed. */
   patchSegment(partition: number, requestId: number, at: ScrubCursor, batches: Uint8Array): boolean
-  /** Says whether a deletion of the partition would be the replacement of a damaged replica. */
+  /**
+   * Marks the partition as a damaged replica that is about to be deleted and copied again from its leader. Such a deletion
+   * first saves the segment files if they may hold the only copy of acknowledged records.
+   */
   setBeingReplaced(partition: number, isBeingReplaced: boolean): void
   takeRepairNotices(): RepairNotices
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
@@ -1048,7 +1081,10 @@ export interface CleaningPlan {
   readonly dirtySize: number
 }
 
-/** See ts/model/read-bounds.ts. */
+/**
+ * How far compaction has come. It may have removed tombstones below `purgedBelow`, and records that a later one below
+ * `replacedBelow` has replaced. ts/model/read-bounds.ts explains why a reader must know.
+ */
 export interface CompactionBounds {
   readonly purgedBelow?: number
   readonly replacedBelow?: number
@@ -1296,12 +1332,14 @@ export interface HistoryMatch {
   readonly offset: number
   readonly timestamp: number
   readonly size: number
+  /** False for the match that `count_max` or `size_max` pushed out. `take_batches` does not return that one. */
   readonly isKept: boolean
 }
 
 export interface HistoryProgress {
   readonly from: number
   readonly next: number
+  /** In bytes. */
   readonly scannedSize: number
   readonly firstTimestamp: number
   readonly lastTimestamp: number
@@ -1376,7 +1414,7 @@ export interface KnownKey {
   readonly highWatermark: number
 }
 
-/** The key has no record from `end` on. Unless its kind is `unknown`, its latest record is just below. */
+/** The key has no record at or above offset `end`. Its latest record is at `end - 1`, unless `kind` is `unknown`. */
 export interface LatestOffset {
   readonly kind: 'value' | 'tombstone' | 'unknown'
   readonly end: number
@@ -1386,8 +1424,9 @@ export interface LatestOffset {
 export interface LatestProgress {
   readonly next: number
   readonly scannedSize: number
-  /** See `ReadResult` in ts/model/ports.ts. */
+  /** Compaction may have removed a record from the scanned range because a later one, below this offset, replaced it. */
   readonly replacedBelow: number
+  /** Set if the scan must return only current values, and the unread part of its range may still replace some. See `resume`. */
   readonly isUnfinished: boolean
 }
 
@@ -1666,11 +1705,13 @@ export interface RepairOutcome {
   readonly status: RepairStatus
   /** Bytes that a check read, or that a patch wrote. */
   readonly size: number
-  /** For a check: the first damaged batch, where to continue unless the log ends, and the end of what is in files. */
+  /** For a check: the first damaged batch, if there is one. */
   readonly damage?: SegmentDamage
+  /** For a check: where the next one continues. Absent at the end of the log. */
   readonly next?: ScrubCursor
+  /** For a check: the offset up to which the log is in segment files. */
   readonly logEnd: number
-  /** For a copy. */
+  /** For a copy: the batches that were read. */
   readonly batches?: Uint8Array
 }
 
@@ -1737,12 +1778,12 @@ export interface Role {
   readonly uncleanEpoch: number
 }
 
-/** See `ScanStep`. */
+/** What a scan needs from its caller next, such as a read or a decompressed batch, or that it has ended. */
 export interface ScanStep {
   readonly kind: 'read' | 'decompress' | 'done' | 'damaged'
-  /** An offset, or the position of the batch to decompress. */
+  /** For a read, the first offset. For a decompression, the byte position of the batch. */
   readonly at: number
-  /** The number of offsets that are wanted, or the size of the batch. */
+  /** For a read, the number of offsets. For a decompression, the batch's size in bytes. */
   readonly size: number
   readonly reason: string
 }
@@ -1755,7 +1796,11 @@ export interface SchemaUse {
   readonly id?: number | string
 }
 
-/** A batch boundary in a segment file. With position 0, it stands for the start of the segment that contains `offset`. */
+/**
+ * A batch boundary in a segment file. `segment` is the file's base offset, `position` a byte in it, and `offset` that of the
+ * batch there. `generation` and `truncationCount` show whether the log has been compacted or truncated since. With position 0,
+ * the cursor stands for the start of the segment that contains `offset`.
+ */
 export interface ScrubCursor {
   readonly segment: number
   readonly generation: number
@@ -1774,7 +1819,7 @@ export interface SegmentExtent {
   readonly size: number
 }
 
-/** The strings of a filter have one character for each byte. */
+/** Which records a subscriber wants. Keys, prefixes and headers are binary, so each character stands for one byte. */
 export interface SelectionSpec {
   readonly name: string
   /** Both are absent if every key matches. */
@@ -1877,7 +1922,10 @@ export interface TopicPolicy {
   readonly followerRacks?: ReadonlyArray<ReadonlyArray<string>>
 }
 
-/** Infinity means no limit. */
+/**
+ * What a topic demands of produced records. The last two fields say how far a timestamp may be before or after the node's clock,
+ * and Infinity means no limit.
+ */
 export interface TopicRules {
   readonly needsKeys: boolean
   readonly isStateTopic: boolean
@@ -1929,7 +1977,10 @@ export interface VisitorRefusal {
   readonly key?: string
 }
 
-/** The keys and prefixes have one character per byte. Without `keys`, any key is allowed. */
+/**
+ * What a visitor's token allows it to write. Each character of a key or prefix stands for one byte. Without `keys`, any key is
+ * allowed.
+ */
 export interface VisitorRules {
   readonly keys?: ReadonlyArray<string>
   readonly prefixes?: ReadonlyArray<string>
