@@ -1,4 +1,10 @@
-// What a node says about itself when it opens a control link, and the rules for accepting it.
+// What a node says about itself when it opens a *control link*, and the rules for accepting it. That is the connection between
+// two nodes' control planes, which carries Raft messages and commands to the controller.
+//
+// The rules keep out a node whose copy of the metadata log cannot be trusted. Raft knows a node by its *member ID*, which names
+// one such copy: it is the node ID plus a generation, and a node that has lost its disk gets the next generation (members.ts).
+// Say node 3 was given a new disk and generation 2. If the old disk is ever started again, it presents generation 1, and is
+// rejected, because it could cast a second vote for node 3.
 
 import type { ConsensusMember } from '../../native/raft.js';
 import { type PeerIdentity, type Rejection, type VersionRange, versionRange } from '../../rpc/peer/hello.js';
@@ -64,6 +70,8 @@ export interface ClusterKnowledge {
 /** Returns why a run may not have a control link to this node, or `undefined` if it may. */
 export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKnowledge): Rejection | undefined {
   const { nodeId, clusterId, memberId, metadataVersions } = run;
+  // `millrace cluster recover` has replaced the node's cluster with this one. A survivor that took part is told the new cluster
+  // ID in its rejection, and then connects again under that ID. Any other node of the old cluster stays out.
   if (image.recovery?.formerClusterIds.includes(clusterId))
     return (image.nodes.get(nodeId)?.directoryId === run.directoryId ? recovered : formerCluster)(run, own);
   if (clusterId !== '' && own.clusterId !== '' && clusterId !== own.clusterId) return wrongCluster(run, own);
@@ -75,9 +83,12 @@ export function rejectionOf(run: RunIdentity, { own, image, members }: ClusterKn
   }
   const registered = image.nodes.get(nodeId);
   if (registered?.formerDirectoryIds.includes(run.directoryId)) return formerDirectory(registered);
+  // A node with a blank log has no vote, so it may connect in order to ask for a member ID.
   if (memberId === noMember) return undefined;
   if (memberId < newestMemberOf(members, nodeId))
     return { rejected: 'replaced', message: `node ${nodeId} has since joined the cluster with another data directory` };
+  // What remains is a new run under the registered member ID. It must have the registered directory, opened more often than at
+  // its registration. Otherwise it runs on a restored copy, which may have forgotten votes and entries.
   if (registered?.memberId !== memberId || registered.runId === run.runId) return undefined;
   return run.directoryId !== registered.directoryId || run.startCount <= registered.startCount
     ? { rejected: 'replaced', message: `the data directory of node ${nodeId} is an older copy of the one that it last ran with` }

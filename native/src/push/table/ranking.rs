@@ -12,9 +12,9 @@
 //! table sends both kinds. A thread's tables with the same selection share a ranking, and whichever is scheduled next does the
 //! next part of the work.
 //!
-//! Fewer than `last` keys may turn out to have a value, because a tombstone can replace or hide one after lower ranks were
-//! dropped. Long keys also leave room for fewer. The client then asks for more. See "A table with `last`" in
-//! docs/internals/tables.md.
+//! Fewer than `last` keys may turn out to have a value, because a kept key can be deleted after lower ranks were dropped, or
+//! can have a newer tombstone in another partition. Long keys also leave room for fewer. The client then asks for more. See
+//! "A table with `last`" in docs/internals/tables.md.
 
 use super::pages::{Place, VISITS_MAX, visit_keys};
 use super::rows::{Key, rank_of};
@@ -75,15 +75,20 @@ impl Ranking {
         }
     }
 
+    /// Returns true while the ranking can still be used: the view is as it was, a table can still catch up on the changes since
+    /// `mark`, and no partition that the ranking missed has become available.
     pub fn is_valid(&self, view: &View) -> bool {
-        let has_changes = !view.is_complete() || self.mark.sequence >= view.rows().forgotten();
+        let can_catch_up = !view.is_complete() || self.mark.sequence >= view.rows().forgotten();
         let lacks_rows = self.lacks_partition && view.barriers.unavailable().is_empty();
-        self.conditions == (view.version(), view.is_complete()) && has_changes && !lacks_rows
+        self.conditions == (view.version(), view.is_complete()) && can_catch_up && !lacks_rows
     }
 
     /// Returns true if a table that starts to load now should share this ranking. Sharing takes the table back to `mark`: it gets
-    /// the tombstones since then, and from an incomplete view also the values of that time. So `mark` must not be too old for a
-    /// table with `past_until`, whose client may see nothing that was replaced or deleted up to that change.
+    /// the tombstones since then, and from an incomplete view also the values of that time.
+    ///
+    /// Some clients are allowed to see only current rows. For them, `past_until` is the view's change at which their table
+    /// began to load. Say `mark` is change 100, key `a` was deleted at 110, and such a table begins at 120. Sharing would send it
+    /// the tombstone of `a`, and so reveal that the key existed. It needs a ranking of its own.
     pub fn may_join(&self, view: &View, past_until: Option<Sequence>) -> bool {
         let shows_past = past_until > Some(self.mark.sequence) && (!view.is_complete() || view.deleted_at() > self.mark.sequence);
         self.is_valid(view)
@@ -91,7 +96,8 @@ impl Ranking {
             && (self.found.is_none() || view.head().sequence.0 - self.mark.sequence.0 <= CHANGES_MAX)
     }
 
-    /// Visits the next rows of a complete view, or finishes if the logs have been read. Returns the cost.
+    /// Visits the next rows of a complete view, or finishes if the logs have been read. Returns the work done, as the
+    /// number of keys and filter terms that were looked at.
     pub fn step(&mut self, view: &View) -> usize {
         let (selection, place, mut count) = (Arc::clone(&self.selection), self.place.clone(), 0);
         let mut has_more = !self.unread.is_empty();
@@ -113,7 +119,8 @@ impl Ranking {
         count + selection.filter.terms_count()
     }
 
-    /// Takes the records of a read, unless another table has read them first.
+    /// Ranks records that a table has read from a partition's log. They are ignored if another table that shares this ranking
+    /// has already supplied that range.
     pub fn add_records(&mut self, partition: u32, latest: &Latest) {
         if self.found.is_some() || !self.unread.advance(partition, latest.start(), latest.next()) {
             return;

@@ -2,9 +2,13 @@
 // a log, which it recognizes by its bytes. directory.ts calls this at each scan, and applies the result.
 //
 // logrotate's copytruncate copies app.log to app.log.1 and then truncates app.log, possibly in the middle of a scan. So the order
-// of the steps matters. A copy is compared with its original first, and the cursor with the original afterwards. If the
-// truncation came before the first comparison, the second sees it too, and the cursor moves to the copy. In the other order, a
-// truncation between the two would leave the cursor on the original and make the copy look like a new file.
+// of a scan's two steps matters:
+//
+// 1. `findUnfinishedCopies` checks whether app.log still begins with the contents of app.log.1. If so, app.log.1 is ignored.
+// 2. Each cursor looks for its file. If app.log no longer has the bytes that the cursor read, the cursor moves to app.log.1.
+//
+// In the other order, a truncation between the steps would leave the cursor on app.log, and app.log.1 would no longer be
+// recognized as a copy. It would look like a new file, and all its lines would be sent again.
 
 import { Cursor } from './cursor.js';
 import { isRotated, type ListedFile } from './listing.js';
@@ -33,7 +37,11 @@ export async function matchCursors(
   candidates: readonly Candidate[],
 ): Promise<ReadonlyMap<Candidate, Cursor>> {
   const unfinishedCopies = await findUnfinishedCopies(candidates);
+  // This is asked only of a cursor that `isSameFile` has not matched. If its inode still has the log's name, but other contents,
+  // then the file was truncated.
   const wasTruncated = (cursor: Cursor) => candidates.some((each) => each.inode === cursor.offset.inode && !isRotated(each));
+  // The cursor may have read lines that were written between the copying and the truncation, so the copy ends before its
+  // position. It then moves to the end of the copy.
   const isShorterCopy: Rule = (cursor, candidate) =>
     isSameLog(cursor, candidate) && isRotated(candidate) && wasTruncated(cursor) && cursor.matchesShorterCopy(candidate.file);
 
