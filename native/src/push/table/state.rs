@@ -28,7 +28,6 @@
 //! - A client that reconnects brings a *checkpoint*, a list of offsets. It keeps its rows, and loads only the later ones.
 //! - A selection with `last: 50` first finds the keys of its 50 newest rows (`Ranking`), and loads only those.
 //! - A *stream* is a table that wants every record, not only rows. Its load is one page of the latest records (`Newest`).
-//! the position, and `message_head` for the flags. See "A table" in docs/internals/tables.md.
 
 use super::pages::{Draft, Extent, Page, Place, Query, Wanted};
 use super::ranking::{CHANGES_MAX, Ranking};
