@@ -6,7 +6,8 @@
 //! system call, which reports errors, and stays locked in memory. If that fails (I/O error, RLIMIT_MEMLOCK or an old
 //! kernel), the block is read into a private buffer instead.
 
-use super::shared_file::{is_resident, page_size, resident_pages};
+use super::shared_file::{is_resident, resident_pages};
+use crate::io::os::large_pages::page_size;
 use crate::io::{IoError, IoResult, LARGE_PAGE_SIZE};
 use std::fmt::Debug;
 use std::fs::File;

@@ -5,6 +5,7 @@
 //! So threads exchange registry numbers instead, and a sender holds a reference to the file for the duration of the call. It
 //! sends either bytes of the right file or nothing.
 
+use crate::io::os::large_pages::page_size;
 use crate::io::{IoError, IoResult, lock};
 use std::collections::HashMap;
 use std::fs::File;
@@ -184,14 +185,6 @@ pub(in crate::io) fn resident_pages(file: RawFd, position: u64, size: usize) -> 
     // SAFETY: both structs outlive the call and have the layout that the kernel documents.
     let result = unsafe { libc::syscall(CACHESTAT, file, &raw const range, &raw mut state, 0) };
     (result == 0).then_some(state.cached)
-}
-
-pub(in crate::io) fn page_size() -> u64 {
-    static SIZE: LazyLock<u64> = LazyLock::new(|| {
-        // SAFETY: no memory is passed.
-        u64::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(4096)
-    });
-    *SIZE
 }
 
 #[cfg(test)]

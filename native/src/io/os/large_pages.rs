@@ -1,15 +1,26 @@
 //! Transparent huge pages: 2 MiB instead of 4 KiB, where the kernel has them available (decision 0023).
 
-/// Size and alignment of a huge page.
+use std::sync::LazyLock;
+
+/// Size and alignment of a huge page, if ordinary pages have 4 KiB. With larger ones, it is just the size of our large buffers.
 pub const LARGE_PAGE_SIZE: usize = 2 << 20;
 
-const PAGE_SIZE: usize = 4096;
+/// The size of an ordinary page. It is 4 KiB on x86-64, while an arm64 kernel may use 4, 16 or 64 KiB.
+pub(in crate::io) fn page_size() -> u64 {
+    static SIZE: LazyLock<u64> = LazyLock::new(|| {
+        // SAFETY: no memory is passed.
+        u64::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).expect("Linux reports its page size")
+    });
+    *SIZE
+}
 
 /// Requests huge pages wherever one fits in the range. Call it before the memory is touched, because existing pages are not
 /// replaced. This is only a hint: if huge pages are disabled, the kernel rejects the call and nothing changes.
 pub fn prefer_large_pages(memory: *mut u8, size: usize) {
-    let begin = (memory as usize).next_multiple_of(PAGE_SIZE);
-    let end = (memory as usize + size) / PAGE_SIZE * PAGE_SIZE;
+    // The kernel rejects a range that does not start at a page.
+    let page = page_size() as usize;
+    let begin = (memory as usize).next_multiple_of(page);
+    let end = (memory as usize + size) / page * page;
     if end >= begin + LARGE_PAGE_SIZE {
         let skipped = begin - memory as usize;
         // SAFETY: the advice changes how pages are allocated. It neither reads nor changes their contents.

@@ -1,6 +1,7 @@
 //! Re-runs a test in a child process with resource limits, because limits apply to whole processes.
 
 use crate::io::BLOCK_SIZE;
+use crate::io::os::large_pages::page_size;
 use std::io::{Error, Result};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -50,10 +51,10 @@ pub fn with_few_threads(test: &str) -> bool {
 
 /// Limits the address space so that only `count` more thread stacks fit. This works for every user, including root.
 pub fn limit_new_threads(count: u64) {
-    const STACK_SIZE: u64 = (2 << 20) + BLOCK_SIZE as u64;
+    let stack_size = (2 << 20) + page_size();
     let pages = std::fs::read_to_string("/proc/self/statm").expect("statm is readable");
     let pages: u64 = pages.split(' ').next().and_then(|pages| pages.parse().ok()).expect("the first field is the size");
-    limit(libc::RLIMIT_AS, pages * BLOCK_SIZE as u64 + count * STACK_SIZE + STACK_SIZE / 2)
+    limit(libc::RLIMIT_AS, pages * page_size() + count * stack_size + stack_size / 2)
         .expect("lowering a limit is always allowed");
 }
 
