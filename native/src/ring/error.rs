@@ -22,7 +22,7 @@ pub enum RingError {
 impl fmt::Display for RingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::BadCapacity => "ring capacity must be a power of two from 64 KiB to 1 GiB",
+            Self::BadCapacity => "ring capacity must be a multiple of 64 KiB, up to 1 GiB",
             Self::TooSmall => "the memory is too small for the ring's header and capacity",
             Self::Misaligned => "the ring does not start at a block boundary",
             Self::BadLease => "lease index or count is out of range for this ring",

@@ -193,7 +193,7 @@ describe('invalid ring memory', () => {
     );
     expect(() => new RingWriter({ ...memory, capacity: capacity / 2 }, noDoorbell)).toThrow('capacity does not match');
     expect(() => new RingReader(newRing({ leaseCount: 1 }), noDoorbell)).toThrow('consumed by native code');
-    expect(() => newRing({ capacity: 100_000 })).toThrow('power of two');
+    expect(() => newRing({ capacity: 100_000 })).toThrow('multiple of 64 KiB');
     expect(() => newRing({ leaseCount: 65 })).toThrow('lease');
   });
 });
