@@ -90,7 +90,10 @@ impl Ring {
             #[cfg(test)]
             staged_count: 0,
         };
-        this.ring.completion().disable_eventfd();
+        // The first `watch` may come with operations in flight, so it switches signals on just as `end_reaping` does.
+        if SIGNALS_CAN_BE_SWITCHED {
+            this.ring.completion().disable_eventfd();
+        }
         Ok(this)
     }
 
@@ -319,7 +322,12 @@ pub(super) fn may_lock_memory() -> bool {
 
 const FOREVER_MS: i32 = -1;
 
-/// Whether it is safe to disable signals while reaping. The kernel queues task work and then reads the enable flag; we set
+/// Whether it is safe to disable signals at any time. The kernel queues task work and then reads the enable flag; we set
 /// the flag and then check for task work. This requires the kernel's store and load to be ordered. On x86 the store is a
-/// locked instruction, which orders them. On other architectures a wake-up could be lost, so there we accept spurious ones.
+/// locked instruction, which orders them. On arm64 it is a relaxed one, and a wake-up could be lost:
+///
+/// 1. The kernel sets the task-run flag, but other cores do not see that yet. It reads that signals are disabled.
+/// 2. We enable signals, find the task-run flag clear, and sleep. Later work does not signal either, because it is not the first.
+///
+/// So on other architectures, signals are never disabled, not even before the first `watch`.
 const SIGNALS_CAN_BE_SWITCHED: bool = cfg!(target_arch = "x86_64");
