@@ -503,6 +503,7 @@ impl Io for UringIo {
         self.run_truncations();
         self.write_inline();
         self.submit_or_wait();
+        self.ring.drain_after_wait();
         self.reap_all();
         self.deliver(completions);
     }

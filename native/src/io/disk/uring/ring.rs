@@ -278,14 +278,25 @@ impl Ring {
         let _ = self.event_fd.wait(FOREVER_MS);
     }
 
-    /// Drains the eventfd before reaping, and disables signals.
+    /// Drains the eventfd before reaping, and disables signals. Where they cannot be disabled, it runs the task work first, so
+    /// that the signal for those completions is drained too.
     pub fn begin_reaping(&mut self) {
         if self.has_watcher.get() {
+            if !SIGNALS_CAN_BE_SWITCHED {
+                self.collect();
+            }
             self.system_calls += 1;
             self.event_fd.drain();
             if SIGNALS_CAN_BE_SWITCHED {
                 self.ring.completion().disable_eventfd();
             }
+        }
+    }
+
+    /// Where signals cannot be disabled, drains those that a blocking wait has caused. The caller must reap afterwards.
+    pub fn drain_after_wait(&mut self) {
+        if !SIGNALS_CAN_BE_SWITCHED {
+            self.begin_reaping();
         }
     }
 
