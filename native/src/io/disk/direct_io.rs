@@ -4,6 +4,7 @@
 //! unrelated to its position in the segment.
 
 use super::calls::c_string;
+use crate::io::os::large_pages::page_size;
 use crate::io::{FileId, LARGE_PAGE_SIZE, SharedSlice};
 use std::collections::{HashMap, VecDeque};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -20,7 +21,15 @@ pub(in crate::io) struct DirectDescriptors(HashMap<FileId, OwnedFd>);
 impl DirectDescriptors {
     /// The descriptor for a direct write. If none can be opened, as when the process is out of descriptors, this returns
     /// `buffered`, and the write goes through the page cache.
-    pub fn descriptor_for(&mut self, file: FileId, buffered: RawFd) -> RawFd {
+    ///
+    /// So does a write that starts inside a page, which is possible where pages are larger than a block, as on some arm64
+    /// kernels. Say pages have 64 KiB, and a file of 4 KiB is extended with direct I/O. Older versions of ext4, as in Linux 5.15,
+    /// drop the cached page first and raise the file's size second. A read of the first 4 KiB between the two steps caches the
+    /// page again, with zeroes after the old size. Later reads then get those zeroes in place of the new bytes.
+    pub fn descriptor_for(&mut self, file: FileId, buffered: RawFd, position: u64) -> RawFd {
+        if !position.is_multiple_of(page_size()) {
+            return buffered;
+        }
         if let Some(known) = self.0.get(&file) {
             return known.as_raw_fd();
         }

@@ -70,7 +70,10 @@ impl FallbackIo {
 
     fn target_of(&mut self, file: FileId, op: &Op) -> FileTarget {
         let own = self.files.target(file);
-        let descriptor = if matches!(op, Op::DirectWrite { .. }) { self.direct.descriptor_for(file, own) } else { own };
+        let descriptor = match op {
+            Op::DirectWrite { position, .. } => self.direct.descriptor_for(file, own, *position),
+            _ => own,
+        };
         FileTarget { descriptor, is_directory: self.files.is_directory(file) }
     }
 

@@ -104,7 +104,7 @@ impl UringIo {
     ) -> IoResult<()> {
         let Target::Descriptor(buffered) = self.files.target(file) else { return Err(IoError::BAD_FILE) };
         self.pool.ensure_started()?;
-        let descriptor = self.direct.descriptor_for(file, buffered);
+        let descriptor = self.direct.descriptor_for(file, buffered, start);
         self.files.begin(file);
         self.start_copy(token, file, Rest { descriptor, start, written: 0, slices: slices.into() });
         Ok(())
