@@ -12,7 +12,12 @@ import type { Random, SystemClock } from '../model/ports.js';
 /** A `NodeTime` that the cluster thread writes and all threads read. `performance.now()` has the same origin on all of them. */
 export type SharedTime = Float64Array;
 
-/** Expiry has its own copy of the offset, so that no thread can pair a new confirmation with an old offset. */
+/**
+ * Expiry has its own copy of the offset, so that no thread can pair a new confirmation with an old offset. That also needs
+ * `confirmedUntil` to be stored after the offset and loaded before it. arm64 may reorder plain accesses on either side: a thread
+ * could see a lapsed confirmation renewed, and still get the offset from before the lapse. So `confirmedUntil` is accessed with
+ * `Atomics`, and is therefore a 64-bit integer. The other slots are plain doubles, which may be read in any order.
+ */
 const slots = { offset: 0, expiryOffset: 1, confirmedUntil: 2, latestOffset: 3, skewMax: 4 } as const;
 
 /** Starts at the system clock's time. */
@@ -26,7 +31,8 @@ export function createSharedTime(confirmedUntilMs: number): SharedTime {
 export function writeTime(time: SharedTime, { offsetMs, confirmedUntilMs, latestOffsetMs, skewMaxMs }: NodeTime): void {
   time[slots.offset] = offsetMs;
   time[slots.expiryOffset] = confirmedUntilMs > 0 ? offsetMs : Number.NEGATIVE_INFINITY;
-  time[slots.confirmedUntil] = confirmedUntilMs;
+  const untilMs = Math.floor(Math.min(Math.max(confirmedUntilMs, 0), Number.MAX_SAFE_INTEGER));
+  Atomics.store(new BigInt64Array(time.buffer), slots.confirmedUntil, BigInt(untilMs));
   time[slots.skewMax] = skewMaxMs;
   time[slots.latestOffset] = latestOffsetMs;
 }
@@ -34,12 +40,14 @@ export function writeTime(time: SharedTime, { offsetMs, confirmedUntilMs, latest
 /** Creates a thread's clock. Without `time`, as in offline tools, it runs on from the system clock's present time. */
 export function systemClock(time = createSharedTime(Number.POSITIVE_INFINITY)): Required<SystemClock> {
   const read = (slot: number) => time[slot] ?? Number.NaN;
+  const integers = new BigInt64Array(time.buffer);
   return {
     monotonicMs: () => performance.now(),
     wallMs: () => Math.floor(performance.now() + read(slots.offset)),
     expiryMs: () => {
       const nowMs = performance.now();
-      return nowMs < read(slots.confirmedUntil) ? Math.floor(nowMs + read(slots.expiryOffset)) : Number.NEGATIVE_INFINITY;
+      const isConfirmed = nowMs < Number(Atomics.load(integers, slots.confirmedUntil));
+      return isConfirmed ? Math.floor(nowMs + read(slots.expiryOffset)) : Number.NEGATIVE_INFINITY;
     },
     rawWallMs: () => {
       const systemMs = Date.now();
