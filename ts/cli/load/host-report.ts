@@ -58,7 +58,9 @@ export function loadWarnings(loads: readonly LoadResult[]): readonly string[] {
 }
 
 function hostText({ measurements: { coresCount = 1, memorySize, drives }, results }: HostReport): string {
-  const cores = `${counted(coresCount, 'core')} (${cpus()[0]?.model ?? process.arch})`;
+  // Node reports "unknown" for an arm64 processor that it has no name for.
+  const model = cpus()[0]?.model ?? 'unknown';
+  const cores = `${counted(coresCount, 'core')} (${model === 'unknown' ? process.arch : model})`;
   const hardware = `${cores}, ${size(memorySize)} of memory, ${counted(drives?.length ?? 1, 'drive')}`;
   return `Measured by millrace qualify on ${results[0]?.startedAt.slice(0, 10)}: ${hardware}.`;
 }
