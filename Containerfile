@@ -11,6 +11,7 @@ FROM docker.io/library/rust:1.100.1-slim-bookworm AS toolchain
 COPY --from=nodejs /usr/local/bin /usr/local/bin
 COPY --from=nodejs /usr/local/lib /usr/local/lib
 
+# A release replaces this stage with its npm package, which has the addons for both architectures (.ci/release).
 FROM toolchain AS build
 WORKDIR /src
 COPY . .

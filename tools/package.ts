@@ -7,41 +7,58 @@ import { root } from '#paths';
 import { version } from '#ts/broker/version';
 import { completionScript, shells } from '#ts/cli/completion';
 import { registry } from '#ts/cli/registry';
+import { type Architecture, buildableArchitectures, crossCompileAddon, crossTools } from './release/architectures.js';
 import { brokerComponents, libraryComponents, referenceComponents } from './release/components.js';
 import { buildDebianPackage } from './release/debian.js';
 import { publishedPackages, readManifest, writeLibrary } from './release/library-package.js';
 import { requireSupportedNode, updatePins, writeNodeRuntime } from './release/node-runtime.js';
 import { writeNotices } from './release/notices.js';
-import { addonPath, writeProgramTree } from './release/program-tree.js';
+import { writeAddon, writeProgramTree } from './release/program-tree.js';
 import { PackagingError, run } from './release/run.js';
 import { writeServerPackage } from './release/server-package.js';
-import { glibcVersionOf } from './release/system-libraries.js';
+import { headersOf, parseGlibcVersion } from './release/system-libraries.js';
 
-// `npm run package`: writes the tarball, the .deb, the npm tarballs, their API reference and the checksums to dist/release.
+// `npm run package`: writes a tarball and a .deb for each architecture, the npm tarballs, their API reference and the checksums
+// to dist/release.
 
 const output = join(root, 'dist', 'release');
 
-async function buildRelease(scratch: string): Promise<void> {
-  const name = `millrace-${version}-linux-${process.arch}`;
+/** Writes the packages that include Node.js: the tarball and the .deb. */
+async function buildHostPackages(architecture: Architecture, scratch: string): Promise<void> {
+  const name = `millrace-${version}-linux-${architecture}`;
   const tree = join(scratch, name);
-  console.error('downloading Node.js from conda-forge');
-  const node = writeNodeRuntime(tree, scratch);
+  console.error(`downloading Node.js for ${architecture}`);
+  const node = writeNodeRuntime(architecture, tree, scratch);
   console.error(`Node.js ${node.version} matches its pinned hashes; collecting the program`);
   writeProgramTree(tree);
+  const addon = join(tree, 'dist/millrace.node');
+  writeAddon(architecture, addon);
   for (const shell of shells) writeFileSync(join(tree, `share/millrace.${shell}`), await completionScript(shell, registry));
-  const glibc = glibcVersionOf([...node.files, addonPath].map((path) => join(tree, path)));
-  const components = [...node.components, ...brokerComponents()];
+  const headers = headersOf(architecture, [...node.files.map((path) => join(tree, path)), addon]);
+  const glibc = parseGlibcVersion(headers, Object.keys(node.hostLibraries));
+  const components = [...node.components, ...brokerComponents([architecture])];
   await writeNotices(join(tree, 'share/doc'), { ecosystem: 'generic', name: 'millrace', version }, components);
   console.error(`compressing the tarball, for hosts with glibc ${glibc} or later`);
   writeTarball(scratch, name);
   if (spawnSync('dpkg-deb', ['--version']).status === 0) {
     console.error('compressing the .deb');
-    buildDebianPackage({ tree, version, nodeVersion: node.version, glibc }, output);
+    buildDebianPackage({ tree, version, architecture, node, glibc }, output);
   } else {
     console.error('no .deb is built, because dpkg-deb is not installed');
   }
+}
+
+async function buildRelease(scratch: string): Promise<void> {
+  const architectures = buildableArchitectures();
+  if (!architectures.includes('arm64')) {
+    console.error(`nothing is built for arm64, because its compiler is not installed: ${crossTools}`);
+  } else if (process.arch !== 'arm64') {
+    console.error('compiling the native addon for arm64, which takes a few minutes the first time');
+    crossCompileAddon();
+  }
+  for (const architecture of architectures) await buildHostPackages(architecture, scratch);
   console.error("collecting the broker's npm package");
-  await writeServerPackage(join(scratch, 'server'));
+  await writeServerPackage(join(scratch, 'server'), architectures);
   pack(join(scratch, 'server'));
   for (const library of publishedPackages) {
     console.error(`compiling @millrace/${library}`);

@@ -18,15 +18,15 @@ if (process.versions.node.localeCompare(oldestNode, 'en', { numeric: true }) < 0
 
 function failWithoutAddon(problem) {
   const source = repository?.url.replace('git+', '') ?? "Millrace's repository";
-  fail(`this command needs ${addon.arch} Linux with glibc ${addon.glibc} or later, but ${problem}.
+  fail(`this command needs Linux on ${addon.architectures.join(' or ')}, with glibc ${addon.glibc} or later, but ${problem}.
 Run a broker in containers instead: clone ${source}, and run "docker compose up" there.
 The commands for a running cluster work on this system, and so does the SDK, @millrace/client.`);
 }
 
+const isSupported = process.platform === 'linux' && addon.architectures.includes(process.arch);
 const { dlopen } = process;
 process.dlopen = (...args) => {
-  const system = `${process.platform} ${process.arch}`;
-  if (system !== `linux ${addon.arch}`) failWithoutAddon(`this system is ${system}`);
+  if (!isSupported) failWithoutAddon(`this system is ${process.platform} ${process.arch}`);
   try {
     dlopen.apply(process, args);
   } catch (error) {

@@ -13,7 +13,8 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { pinFile, writeNodeRuntime } from '../../tools/release/node-runtime.js';
+import { addonPathOf, buildableArchitectures } from '../../tools/release/architectures.js';
+import { pinFileOf, writeNodeRuntime } from '../../tools/release/node-runtime.js';
 import { root } from '../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { library } from '../support/gateway/transports.js';
@@ -55,14 +56,14 @@ test('the .deb is smaller than 50 MB', () => {
   expect(statSync(releaseFile(/\.deb$/)).size).toBeLessThan(50e6);
 });
 
-test("the only native binary in the broker's npm package is the addon", () => {
-  expect(nativeFilesIn(unpack(npmPackage))).toEqual(['dist/millrace.node']);
+test("the only native binaries in the broker's npm package are the addons", () => {
+  expect(nativeFilesIn(unpack(npmPackage))).toEqual(buildableArchitectures().map(addonPathOf).sort());
 });
 
 test('the bill of materials names the pinned conda-forge archive of the packaged Node.js', () => {
   const folder = unpack(tarball);
   const [, content, subdir, version, build] =
-    /^(\w+) {2}(.+)\/nodejs-(.+)-(\w+)\.conda$/m.exec(readFileSync(pinFile, 'utf8')) ?? [];
+    /^(\w+) {2}(.+)\/nodejs-(.+)-(\w+)\.conda$/m.exec(readFileSync(pinFileOf('x64'), 'utf8')) ?? [];
   expect(execFileSync(join(folder, 'bin/node'), ['--version'], { encoding: 'utf8' })).toBe(`v${version}\n`);
   const purl = `pkg:conda/nodejs@${version}?build=${build}&channel=conda-forge&subdir=${subdir}`;
   const { components } = JSON.parse(readFileSync(join(folder, 'share/doc/sbom.cdx.json'), 'utf8'));
@@ -70,13 +71,14 @@ test('the bill of materials names the pinned conda-forge archive of the packaged
 });
 
 test.each([
-  ['wrong', '0'.repeat(64), /SHA256 doesn't match/],
-  ['missing', '', /expected a SHA-256/],
-])('a Node.js whose pinned hash is %s is refused', async (_, hash, message) => {
+  ['x64', 'wrong', '0'.repeat(64), /SHA256 doesn't match/],
+  ['x64', 'missing', '', /expected a SHA-256/],
+  ['arm64', 'wrong', '0'.repeat(64), /SHA256 doesn't match/],
+] as const)('a Node.js for %s whose pinned hash is %s is refused', async (architecture, _, hash, message) => {
   const [target, scratch] = [await newDirectory(), await newDirectory()];
   const pins = join(scratch, 'pins');
-  writeFileSync(pins, readFileSync(pinFile, 'utf8').replace(/^\w+(?= .*\/nodejs-)/m, hash));
-  expect(() => writeNodeRuntime(target, scratch, pins)).toThrow(message);
+  writeFileSync(pins, readFileSync(pinFileOf(architecture), 'utf8').replace(/^\w+(?= .*(\/nodejs|node-linux)-)/m, hash));
+  expect(() => writeNodeRuntime(architecture, target, scratch, pins)).toThrow(message);
   expect(readdirSync(target)).toEqual([]);
 });
 

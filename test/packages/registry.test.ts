@@ -188,7 +188,7 @@ describe('a user with only Node.js', () => {
       preload,
       `Object.defineProperties(process, { platform: { value: '${platform}' }, arch: { value: '${arch}' } });`,
     );
-    const advice = new RegExp(`needs \\w+ Linux .* this system is ${platform} ${arch}\\.\n.*docker compose up`);
+    const advice = new RegExp(`needs Linux on .* this system is ${platform} ${arch}\\.\n.*docker compose up`);
     await expect(run('node', '--require', preload, command, 'start')).rejects.toThrow(advice);
     const status = `const broker = await (await import('@millrace/client/testing')).startBroker();
       const args = ['--require', '${preload}', '${command}', 'cluster', 'status', '--wait', '--bootstrap', broker.gateway];
@@ -208,8 +208,8 @@ describe('a user with only Node.js', () => {
   });
 });
 
-test('a release becomes latest, and a pre-release only next', async () => {
-  const tags = { latest: '998.0.0', next: '999.0.0-rc.1' };
+test('a release becomes latest, a pre-release only next, and a patch of an older release neither', async () => {
+  const tags = { latest: '998.0.0', next: '999.0.0-rc.1', 'release-997.4': '997.4.1' };
   for (const version of Object.values(tags)) await publish({}, await emptyRelease({ version }));
   expect(await Promise.all(names.map(distTagsOf))).toEqual(names.map(() => tags));
 });

@@ -31,6 +31,7 @@ const running = new Set();
  * @property {string} [main] The `millrace` script of another release.
  * @property {Readonly<Record<string, string>>} [env] Further environment variables, such as those of a `FaultyClock`.
  * @property {readonly string[]} [launcher] A command, such as `nsenter`, that executes the node under its own process ID.
+ * @property {string} [runtime] The Node.js executable, by default the one that runs the test.
  * @property {string} [logFile] Receives the log, in place of `RunningNode.log`.
  */
 
@@ -50,7 +51,7 @@ const severalShards = { '--shards': '3' };
 export function spawnNode(
   data,
   options,
-  { filesMax, choosesShards = false, main = currentMain, env, logFile, launcher = [] } = {},
+  { filesMax, choosesShards = false, main = currentMain, env, logFile, launcher = [], runtime = process.execPath } = {},
 ) {
   // A config file has its own addresses.
   const defaults = {
@@ -61,7 +62,7 @@ export function spawnNode(
   const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;
   const redirection = logFile === undefined ? '' : ` 2>> '${logFile}'`;
-  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"${redirection}`, ...launcher, process.execPath, ...args], {
+  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"${redirection}`, ...launcher, runtime, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env },
   });

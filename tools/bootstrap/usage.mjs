@@ -79,7 +79,8 @@ ${campaign.replace('default: 60', 'default: until all mutants have run')}`,
   },
   package: {
     text: `Writes the release to dist/release: a tarball, a .deb and an npm package of the broker, and the client libraries' npm packages.
-The tarball and the .deb include conda-forge's Node.js, which is pinned by hash in packaging/. Downloading it needs micromamba.\n
+The tarball and the .deb include Node.js, which is pinned by hash in packaging/. Downloading it for x64 needs micromamba.
+An x64 machine also builds for arm64 if it has the cross compiler, and otherwise says how to install that.\n
   --update-node             first pin the newest build of Node.js and of its libraries
   --allow-unsupported-node  include it even if it is past its end of life`,
     example: 'npm run package',

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import parseLicense from 'spdx-expression-parse';
 import { packageLock, root, sdkInputs } from '#paths';
+import { type Architecture, architectures } from './architectures.js';
 import { unbundledPackages } from './program-tree.js';
 import { PackagingError, run } from './run.js';
 
@@ -66,8 +67,8 @@ const readJson = <T>(path: string): T => JSON.parse(readFileSync(path, 'utf8'));
 const lockedPackages = readJson<{ readonly packages: Readonly<Record<string, LockEntry>> }>(packageLock).packages;
 
 /** Lists the third-party software that is compiled or copied into the broker's packages, apart from Node.js. */
-export function brokerComponents(): readonly Component[] {
-  return [...bundledPackages(), ...crates()];
+export function brokerComponents(targets: readonly Architecture[]): readonly Component[] {
+  return [...bundledPackages(), ...crates(targets.map((target) => architectures[target].rustTarget))];
 }
 
 /**
@@ -152,13 +153,14 @@ interface Crate {
   readonly manifest_path: string;
 }
 
-/** The crates that are linked into the addon on this platform, and Rust's standard library. */
-function crates(): readonly Component[] {
-  const [, ...lines] = run('cargo', ['tree', '--locked', '--edges', 'normal,no-proc-macro', '--prefix', 'none']).split('\n');
-  const linked = new Set(lines.map((line) => line.split(' ', 2).join(' ')));
-  const compiler = run('rustc', ['-vV']);
-  const [host, release = ''] = [/^host: (.*)$/m.exec(compiler)?.[1], /^release: (.*)$/m.exec(compiler)?.[1]];
-  const metadata = run('cargo', ['metadata', '--locked', '--format-version=1', `--filter-platform=${host}`]);
+/** The crates that are linked into the addon for any of these targets, and Rust's standard library. */
+function crates(targets: readonly string[]): readonly Component[] {
+  const forEachTarget = (option: string) => targets.map((target) => `${option}=${target}`);
+  const tree = ['tree', '--locked', '--edges', 'normal,no-proc-macro', '--prefix', 'none', ...forEachTarget('--target')];
+  const lines = run('cargo', tree).split('\n');
+  const linked = new Set(lines.filter((line) => !line.startsWith('millrace-')).map((line) => line.split(' ', 2).join(' ')));
+  const [, release = ''] = /^release: (.*)$/m.exec(run('rustc', ['-vV'])) ?? [];
+  const metadata = run('cargo', ['metadata', '--locked', '--format-version=1', ...forEachTarget('--filter-platform')]);
   const lockEntries = readFileSync(join(root, 'Cargo.lock'), 'utf8').split('[[package]]');
   const components = (JSON.parse(metadata).packages as readonly Crate[])
     .filter(({ name, version }) => linked.has(`${name} v${version}`))

@@ -1,6 +1,8 @@
 import { cpSync, mkdirSync, renameSync, rmdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '#paths';
+import { type Architecture, architectures } from './architectures.js';
+import type { NodeRuntime } from './node-runtime.js';
 import { run } from './run.js';
 
 const configFile = 'etc/millrace/millrace.config.json';
@@ -21,12 +23,13 @@ export interface DebianPackage {
   /** The content of the release tarball. It is moved into the package. */
   readonly tree: string;
   readonly version: string;
-  readonly nodeVersion: string;
+  readonly architecture: Architecture;
+  readonly node: NodeRuntime;
   readonly glibc: string;
 }
 
 /** Builds the .deb in the `output` folder. */
-export function buildDebianPackage({ tree, version, nodeVersion, glibc }: DebianPackage, output: string): void {
+export function buildDebianPackage({ tree, version, architecture, node, glibc }: DebianPackage, output: string): void {
   const stage = `${tree}.debian`;
   const create = (path: string) => {
     mkdirSync(dirname(join(stage, path)), { recursive: true });
@@ -37,20 +40,20 @@ export function buildDebianPackage({ tree, version, nodeVersion, glibc }: Debian
   renameSync(tree, create(programFolder));
   symlinkSync('../lib/millrace/current/bin/millrace', create('usr/bin/millrace'));
   writeFileSync(create(`${sharedFiles.doc}/copyright`), copyright);
-  const architecture = run('dpkg', ['--print-architecture']).trim();
+  const { debian } = architectures[architecture];
   const control = {
     Package: 'millrace',
     // A tilde sorts a pre-release before its release.
     Version: version.replace('-', '~'),
-    Architecture: architecture,
+    Architecture: debian,
     Maintainer: process.env['DEBEMAIL'] ?? 'Millrace maintainers <maintainers@millrace.invalid>',
     'Installed-Size': Number.parseInt(run('du', ['--summarize', '--apparent-size', '-k', stage]), 10),
-    Depends: `libc6 (>= ${glibc}), passwd`,
+    Depends: [`libc6 (>= ${glibc})`, ...Object.values(node.hostLibraries), 'passwd'].join(', '),
     Section: 'net',
     Priority: 'optional',
     Description: `event-streaming broker for Kafka clients and browsers
  A replicated, crash-safe broker with a web console and a REST API.
- It includes Node.js ${nodeVersion}.`,
+ It includes Node.js ${node.version}.`,
   };
   cpSync(join(root, 'packaging/debian'), create('DEBIAN'), { recursive: true });
   const fields = Object.entries(control).map(([name, value]) => `${name}: ${value}\n`);
@@ -60,7 +63,7 @@ export function buildDebianPackage({ tree, version, nodeVersion, glibc }: Debian
   writeFileSync(create('DEBIAN/md5sums'), checksums);
   run('chmod', ['-R', 'u=rwX,go=rX', stage]);
   // dpkg-deb would put the tilde in the file's name, and GitHub renames such a file, which then fails SHA256SUMS.
-  const file = join(output, `millrace_${version}_${architecture}.deb`);
+  const file = join(output, `millrace_${version}_${debian}.deb`);
   // The default level of xz takes several times as long.
   run('dpkg-deb', ['--root-owner-group', '-Zxz', '-z2', '--build', stage, file]);
 }

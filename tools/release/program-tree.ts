@@ -1,10 +1,9 @@
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
+import { type Architecture, addonPathOf, binaryTool } from './architectures.js';
 import { copyDocuments } from './documents.js';
 import { run } from './run.js';
-
-export const addonPath = 'dist/millrace.node';
 
 /** The packages that the program loads from their own folders. uWebSockets.js is left to the operator (decision 0168). */
 export const unbundledPackages = ['node_modules/piscina', 'node_modules/@bokuweb/zstd-wasm'];
@@ -43,7 +42,7 @@ const renamedFiles = {
   'share/millrace.config.json': 'packaging/millrace.config.jsonc',
 };
 
-/** Lays out the release, apart from Node.js: `bin/millrace`, the built node and its documents. */
+/** Lays out the release, apart from Node.js and the addon: `bin/millrace`, the built node and its documents. */
 export function writeProgramTree(target: string): void {
   mkdirSync(target, { recursive: true });
   for (const [path, files] of programFiles) {
@@ -56,6 +55,10 @@ export function writeProgramTree(target: string): void {
   // The manifest omits the dependencies, because scanners would report those that the release does not contain.
   const { name, version, license, type } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   writeFileSync(join(target, 'package.json'), JSON.stringify({ name, version, license, type }, undefined, 2));
+}
+
+/** Copies an architecture's addon to `path`. */
+export function writeAddon(architecture: Architecture, path: string): void {
   // Function names stay, for backtraces and perf. Line tables would more than double the addon's size.
-  run('strip', ['--strip-debug', '-o', join(target, addonPath), join(root, addonPath)]);
+  run(binaryTool('strip', architecture), ['--strip-debug', '-o', path, join(root, addonPathOf(architecture))]);
 }

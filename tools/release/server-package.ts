@@ -1,16 +1,21 @@
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
+import { type Architecture, addonPathOf } from './architectures.js';
 import { brokerComponents } from './components.js';
 import { readManifest, repositoryField } from './library-package.js';
 import { writeNotices } from './notices.js';
-import { addonPath, unbundledPackages, writeProgramTree } from './program-tree.js';
-import { run } from './run.js';
-import { newestGlibcVersion } from './system-libraries.js';
+import { unbundledPackages, writeAddon, writeProgramTree } from './program-tree.js';
+import { headersOf, newestGlibcVersion } from './system-libraries.js';
 
-/** Lays out the npm package `millrace`: the broker without Node.js. The image has the same files. */
-export async function writeServerPackage(target: string): Promise<void> {
+/** Lays out the npm package `millrace`: the broker without Node.js, with an addon for each architecture. The image has the same files. */
+export async function writeServerPackage(target: string, architectures: readonly Architecture[]): Promise<void> {
   writeProgramTree(target);
+  const headers = architectures.map((architecture) => {
+    const addon = join(target, addonPathOf(architecture));
+    writeAddon(architecture, addon);
+    return headersOf(architecture, [addon]);
+  });
   for (const path of ['bin/millrace', 'share/millrace.service', 'share/millrace.config.json']) rmSync(join(target, path));
   cpSync(join(root, 'packaging/npm/millrace.js'), join(target, 'bin/millrace.js'));
   cpSync(join(root, 'packaging/npm/README.md'), join(target, 'README.md'));
@@ -29,11 +34,11 @@ export async function writeServerPackage(target: string): Promise<void> {
     engines,
     bin: { millrace: 'bin/millrace.js' },
     // bin/millrace.js checks these. With npm's own `os` and `cpu`, a project that lists this package would not install elsewhere.
-    addon: { arch: process.arch, glibc: newestGlibcVersion(run('objdump', ['--private-headers', join(target, addonPath)])) },
+    addon: { architectures, glibc: newestGlibcVersion(headers.join('\n')) },
     dependencies: Object.fromEntries(included.map(({ name, version }) => [name, version])),
     bundleDependencies: included.map(({ name }) => name),
   };
   writeFileSync(join(target, 'package.json'), JSON.stringify(manifest, undefined, 2));
   const { name, version } = manifest;
-  await writeNotices(join(target, 'share/doc'), { ecosystem: 'npm', name, version }, brokerComponents());
+  await writeNotices(join(target, 'share/doc'), { ecosystem: 'npm', name, version }, brokerComponents(architectures));
 }

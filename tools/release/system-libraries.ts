@@ -1,15 +1,19 @@
+import { type Architecture, binaryTool } from './architectures.js';
 import { PackagingError, run } from './run.js';
 
 const glibcLibrary = /^(lib(c|m|dl|rt|pthread)|ld-linux[\w-]*)\.so/;
 
-/** Returns the oldest glibc that has every symbol that the binaries use. */
-export function glibcVersionOf(binaries: readonly string[]): string {
-  return parseGlibcVersion(run('objdump', ['--private-headers', ...binaries]));
+/** The output of `objdump --private-headers`, which names the libraries and symbol versions that the binaries need. */
+export function headersOf(architecture: Architecture, binaries: readonly string[]): string {
+  return run(binaryTool('objdump', architecture), ['--private-headers', ...binaries]);
 }
 
-/** Parses the output of `objdump --private-headers`. Throws if a binary needs a library that is neither listed nor glibc's. */
-export function parseGlibcVersion(headers: string): string {
-  const included = [...headers.matchAll(/^ +SONAME +(\S+)$/gm)].map(([, library]) => library);
+/**
+ * Returns the oldest glibc that has every symbol that the binaries use. Throws if one of them needs a library that is not
+ * among them, not glibc's, and not one of the `required` libraries that a host is told to install.
+ */
+export function parseGlibcVersion(headers: string, required: readonly string[] = []): string {
+  const included = [...required, ...[...headers.matchAll(/^ +SONAME +(\S+)$/gm)].map(([, library]) => library)];
   for (const [, library = ''] of headers.matchAll(/^ +NEEDED +(\S+)$/gm)) {
     if (!glibcLibrary.test(library) && !included.includes(library))
       throw new PackagingError(`Node.js or the addon needs ${library}, which a host may lack; link it statically or package it`);

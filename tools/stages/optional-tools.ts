@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { crossTools } from '../release/architectures.js';
 import { chromiumPath } from './chromium.js';
 import { postgresProgram } from './postgres.js';
 
@@ -15,6 +16,10 @@ const pythonProbe = "python3 -c 'import sys, venv, ensurepip; sys.exit(sys.versi
 const clusterFaultsProbe = `
 ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version; losetup --find; mkfs.xfs -V; ls /usr/lib/*/faketime
 ${pythonProbe}`;
+
+const arm64Probe = `
+qemu-aarch64-static --version; aarch64-linux-gnu-gcc --version; ls /usr/aarch64-linux-gnu/lib/libstdc++.so.6
+ls "$(rustc --print target-libdir --target aarch64-unknown-linux-gnu)"`;
 
 // The tools that may be missing. A stage that needs one of them is skipped without it, while any other missing tool is a
 // failure. MILLRACE_NO_SKIP=1 (set in .ci/run) forbids skipping, except for the tools listed in MILLRACE_MAY_SKIP, which is
@@ -55,6 +60,11 @@ export const optionalTools = {
       'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V; ip -V; nft --version',
     ],
     install: 'root on Debian; apt-get install debootstrap systemd-container prometheus kcat iproute2 nftables',
+  },
+  // The compilers with which an x64 machine builds for arm64, and the emulator that runs one arm64 program.
+  arm64: {
+    probe: ['sh', '-ec', arm64Probe],
+    install: `x64 Debian; ${crossTools}; apt-get install qemu-user-static libstdc++6-arm64-cross`,
   },
   // Java sources are run directly, and jars are downloaded.
   jvm: {

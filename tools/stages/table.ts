@@ -355,6 +355,7 @@ const packageStages: readonly Stage[] = [
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'] as const, count: byExitCode },
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
   ...filesIn('packages', 'contents libraries registry').map((file) => vitestStage(nameOf(file), 'packages', [file])),
+  vitestStage('packages/arm64', 'packages', filesIn('packages', 'arm64'), 'arm64', 'chromium'),
   ...filesIn('packages', 'bad-day connect install three-hosts').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),

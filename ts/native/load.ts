@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import type { Addon } from './generated/addon.js';
 
 // The path is the same from ts/native and dist/native, because both are two levels below the root.
-const addonFile = fileURLToPath(new URL('../../dist/millrace.node', import.meta.url));
+const inDist = (name: string) => fileURLToPath(new URL(`../../dist/${name}`, import.meta.url));
 
 let loaded: Addon | undefined;
 
@@ -18,7 +18,9 @@ export function loadAddon(): Addon {
 }
 
 function requireAddon(): Addon {
-  if (!existsSync(addonFile)) throw new Error(`${addonFile} is missing: run "npm run build"`);
+  // The npm package serves two processors, so it also has millrace.arm64.node.
+  const addonFile = [`millrace.${process.arch}.node`, 'millrace.node'].map(inDist).find(existsSync);
+  if (addonFile === undefined) throw new Error(`${inDist('millrace.node')} is missing: run "npm run build"`);
   const require = createRequire(import.meta.url);
   return require(addonFile) as Addon;
 }
