@@ -99,13 +99,14 @@ test("the README's page and service work with the npm package on arm64, which al
 test('an arm64 node that is killed during writes returns every acknowledged record, once and in order', async () => {
   const data = await newDirectory();
   const acknowledged: string[] = [];
-  for (let run = 0; run < 3; run++) {
+  for (let run = 0; ; run++) {
     const node = await startNode(data, [], programs.arm64);
     const client = await connect(node.gateway);
     await client.admin.ensureTopic('orders', { partitions: 1, configs: { 'segment.bytes': '1048576' } });
     const stored = await valuesOf(client, 'orders', 0);
     const wanted = new Set<string | null>(acknowledged);
     expect(stored.filter((value) => wanted.has(value))).toEqual(acknowledged);
+    if (run === 3) return client.close();
     const producer = client.producer();
     const target = acknowledged.length + 500;
     let count = 0;
@@ -150,8 +151,8 @@ test("each architecture opens the other's data directory, after a clean stop and
 });
 
 test('a cluster of both replicates every codec, whether the producer or the leader has compressed', async () => {
-  const cluster = await ProcessCluster.plan(await newDirectory(), { size: 2, options: smallInternalTopics });
-  await Promise.all([cluster.start(1, programs.x64), cluster.start(2, programs.arm64)]);
+  const cluster = await ProcessCluster.plan(await newDirectory(), { options: smallInternalTopics });
+  await Promise.all([cluster.start(1, programs.x64), cluster.start(2, programs.arm64), cluster.start(3, programs.x64)]);
   const client = await connect(cluster.gateways);
   const values = Array.from({ length: 200 }, (_, index) => `record ${index} `.repeat(index));
   const topics = [];
@@ -162,16 +163,16 @@ test('a cluster of both replicates every codec, whether the producer or the lead
       [`leader-${compression}`, byLeader, client.producer({ compression: compression === 'lz4' ? 'zstd' : 'lz4' })],
     ] as const) {
       topics.push(topic);
-      const configs = { 'compression.type': type, 'min.insync.replicas': '2' };
-      await client.admin.createTopic(topic, { partitions: 2, replicationFactor: 2, configs });
-      await Promise.all([0, 1].flatMap((partition) => values.map((value) => producer.send({ topic, partition, value }))));
-      for (const partition of [0, 1]) expect(await valuesOf(client, topic, partition)).toEqual(values);
+      const configs = { 'compression.type': type, 'min.insync.replicas': '3' };
+      await client.admin.createTopic(topic, { partitions: 3, replicationFactor: 3, configs });
+      await Promise.all([0, 1, 2].flatMap((partition) => values.map((value) => producer.send({ topic, partition, value }))));
+      for (const partition of [0, 1, 2]) expect(await valuesOf(client, topic, partition)).toEqual(values);
       const { partitions } = await client.admin.describeTopic(topic);
-      expect(partitions.map(({ leader }) => leader).sort()).toEqual([1, 2]);
+      expect(partitions.map(({ leaderId }) => leaderId).sort()).toEqual([1, 2, 3]);
     }
   }
   await client.close();
-  await Promise.all([1, 2].map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
+  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
 
   // Each architecture decodes the replicas that the other has stored.
   const dump = async (program: Program, nodeId: number) => {
@@ -181,7 +182,7 @@ test('a cluster of both replicates every codec, whether the producer or the lead
   };
   const [ofX64, ofArm64] = [await dump(programs.arm64, 1), await dump(programs.x64, 2)];
   for (const topic of topics) {
-    for (const partition of [0, 1]) {
+    for (const partition of [0, 1, 2]) {
       const [one, other] = [ofX64, ofArm64].map((batches) =>
         batches
           .filter((batch) => batch.topic === topic && batch.partition === partition)
