@@ -31,7 +31,7 @@ ENV MILLRACE_DATA=/var/lib/millrace
 VOLUME /var/lib/millrace
 EXPOSE 9080 9092 9192
 # Asks the gateway that the millrace command in this container uses. A gateway with TLS needs another check.
-HEALTHCHECK --interval=5s --timeout=5s --start-period=60s \
+HEALTHCHECK --interval=5s --timeout=20s --start-period=120s \
   CMD ["node", "--eval", "http.get(`http://${process.env.MILLRACE_BOOTSTRAP ?? '127.0.0.1:9080'}/readyz`, (response) => process.exit(response.statusCode === 200 ? 0 : 1))"]
 # By default the node listens only on the container's loopback, because it has no logins.
 ENTRYPOINT ["millrace"]
