@@ -22,3 +22,9 @@ test('kills a child that exceeds its time limit, along with its descendants', as
   expect(await shell('sleep 600 & echo $!; wait', 0.3, lines)).toMatch(/^took more than/);
   await expect.poll(() => existsSync(`/proc/${lines[0]}/cwd`) || lines.length !== 1).toBe(false);
 });
+
+test('kills the descendants of a child that was itself killed', async () => {
+  const lines: string[] = [];
+  expect(await shell('sleep 600 >/dev/null 2>&1 & echo $!; kill -9 $$', 60, lines)).toBe('ended with SIGKILL');
+  await expect.poll(() => existsSync(`/proc/${lines[0]}/cwd`) || lines.length !== 1).toBe(false);
+});

@@ -34,6 +34,8 @@ export async function runChild({ file, args, secondsMax, onLine }: Command): Pro
   }, secondsMax * 1000);
   const exitStatus = await waitForExit(child);
   clearTimeout(timer);
+  // A child that was killed, for example for lack of memory, has not stopped its servers.
+  killChild();
   running = undefined;
   if (hasTimedOut) return `took more than ${secondsMax} s and was killed`;
   return exitStatus === 'ended with 0' ? undefined : `${exitStatus}${stderrTail === '' ? '' : `: ${stderrTail.trim()}`}`;
@@ -48,6 +50,11 @@ function waitForExit(child: ChildProcess): Promise<string> {
 
 /** Kills the running child, if any, and its descendants. */
 export function killChild(): void {
-  if (running?.pid === undefined || running.exitCode !== null || running.signalCode !== null) return;
-  process.kill(-running.pid, 'SIGKILL');
+  if (running?.pid === undefined) return;
+  try {
+    process.kill(-running.pid, 'SIGKILL');
+  } catch (error) {
+    // ESRCH: the whole process group has already exited.
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
 }
