@@ -4,10 +4,10 @@ import { sleep } from './scenario.js';
 /** Longer than a broker's delay before it removes files, and than a disk needs to free the largest file. */
 const settleMs = 1500;
 
-/** Returns the free bytes on the directory's filesystem. */
-export function freeSizeOf(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory);
-  return bavail * bsize;
+/** Returns the free bytes on the directory's filesystem, or the sum for several directories. */
+export function freeSizeOf(directories: string | readonly string[]): number {
+  const filesystems = [directories].flat().map((directory) => statfsSync(directory));
+  return filesystems.reduce((sum, { bavail, bsize }) => sum + bavail * bsize, 0);
 }
 
 /**

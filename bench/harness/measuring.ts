@@ -18,7 +18,8 @@ import { syncFilesystem } from './sync-filesystem.js';
 
 /** Paths of the programs and files that the harness uses. */
 export interface BenchPaths {
-  readonly nativeProgram: string;
+  /** The Rust load generator, unless no case needs it. */
+  readonly nativeProgram: string | undefined;
   /** Directory for peer software that was built or downloaded. */
   readonly cache: string;
   /** File with the most recent duration of each case. */
@@ -82,7 +83,7 @@ function showLine(line: string): void {
  * Shows a live progress line on a terminal, or a static line otherwise. The returned function stops it and leaves the
  * cursor where the outcome can be appended.
  */
-function showProgress(lineNow: () => string, staticLine: string): (title: string) => void {
+export function showProgress(lineNow: () => string, staticLine: string): (title: string) => void {
   const { stdout } = process;
   if (!stdout.isTTY) {
     stdout.write(`${staticLine}: `);
@@ -98,7 +99,7 @@ function showProgress(lineNow: () => string, staticLine: string): (title: string
 }
 
 function outcomeOf(measured: readonly Measured[]): string {
-  const verdicts = measured.map(({ verdict }) => verdict).join(', ');
+  const verdicts = measured.map(({ verdict }) => (verdict === 'no goal' ? 'done' : verdict)).join(', ');
   const seconds = (measured[0]?.conditions.seconds ?? 0) * new Set(measured.map(({ run }) => run)).size;
   const { stealShare = 0, idleDiskStealShare, otherProcessesShare = 0 } = measured[0]?.conditions ?? {};
   const whileIdle = idleDiskStealShare === undefined ? '' : `, ${percentOf(idleDiskStealShare)} with idle disks`;
@@ -143,13 +144,13 @@ async function measure({ whole: run, cases }: PlannedProcess, directory: string,
 const idleSecondsMax = 10;
 
 /** Starts tracking duration and disturbance. The returned function stops tracking and returns the result. */
-function startDisturbanceTracking(nativeProgram: string, isQuick: boolean): () => Promise<MeasurementConditions> {
+function startDisturbanceTracking(nativeProgram: string | undefined, isQuick: boolean): () => Promise<MeasurementConditions> {
   const [startTime, disturbance, idleSteal] = [performance.now(), disturbanceMeter(), idleStealMeter()];
   return async () => {
     const conditions = { seconds: (performance.now() - startTime) / 1000, ...disturbance() };
     // A case that wrote continuously does not show whether its steal time came from our disk I/O or from other VMs. Keeping
     // the cores busy afterwards, with idle disks, does.
-    if (!isQuick && isDisturbedByHostAlone(conditions) && idleSteal.share() === undefined) {
+    if (!isQuick && nativeProgram !== undefined && isDisturbedByHostAlone(conditions) && idleSteal.share() === undefined) {
       await inEachMode(nativeProgram, ['on'], async () => {
         for (let seconds = 0; seconds < idleSecondsMax && idleSteal.share() === undefined; seconds++) await sleep(1000);
       });
@@ -162,14 +163,15 @@ function startDisturbanceTracking(nativeProgram: string, isQuick: boolean): () =
 
 function commandOf(run: PlannedCase, directory: string, options: Options, { nativeProgram, cache, programOf }: BenchPaths) {
   const { program, name } = run.scenario;
-  const { isQuick, coresAwake, wantsSystemCalls, against, topicConfigs } = options;
+  const { isQuick, coresAwake, wantsSystemCalls, against, topicConfigs, host } = options;
   const args = [
     programOf(`scenarios/${program}`),
     ...['--scenario', name, '--case', run.case, '--directory', directory, '--keep-cores-awake', coresAwake],
-    ...['--native', nativeProgram, '--cache', cache],
+    ...['--native', nativeProgram ?? '', '--cache', cache],
     ...(isQuick ? ['--quick'] : []),
     ...(wantsSystemCalls ? ['--count-syscalls'] : []),
     ...(against === undefined ? [] : ['--against', against]),
+    ...(host === undefined ? [] : ['--host', JSON.stringify(host)]),
     ...topicConfigs.flatMap((config) => ['--topic-config', config]),
   ];
   return { file: process.execPath, args };

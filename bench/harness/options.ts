@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import type { HostSetup } from './host-setup.js';
 import type { CaseSelection } from './plan.js';
 
 export interface Options extends CaseSelection {
@@ -16,6 +17,8 @@ export interface Options extends CaseSelection {
   /** Topic configs of the form `KEY=VALUE` that only this build gets in a comparison. */
   readonly topicConfigs: readonly string[];
   readonly wantsHelp: boolean;
+  /** `npm run qualify` sets this. It has no command-line option. */
+  readonly host?: HostSetup;
 }
 
 export const help = `Benchmarks a node against Apache Kafka and other servers, or against another build.

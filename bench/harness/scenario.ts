@@ -1,6 +1,7 @@
 import { loadavg } from 'node:os';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import type { HostSetup } from './host-setup.js';
 import type { CoresAwake, Fields } from './measurement.js';
 
 /** The arguments that the runner passes to a scenario program. */
@@ -22,6 +23,8 @@ export interface ScenarioContext {
   /** When two builds are compared: the other checkout, and the topic configs that only this build gets. */
   readonly against: string | undefined;
   readonly topicConfigs: Readonly<Record<string, string>>;
+  /** Present under `npm run qualify`, which fits the brokers to the host. */
+  readonly host: HostSetup | undefined;
 }
 
 /** Further arguments for a program that is run by hand. */
@@ -50,6 +53,7 @@ export function parseScenarioContext<Own extends Readonly<Record<string, string>
       'count-syscalls': { type: 'boolean', default: false },
       'keep-cores-awake': { type: 'string', default: 'both' },
       against: { type: 'string' },
+      host: { type: 'string' },
       'topic-config': { type: 'string', multiple: true, default: [] },
     },
   });
@@ -68,6 +72,7 @@ export function parseScenarioContext<Own extends Readonly<Record<string, string>
     coresAwake: modesOf(values['keep-cores-awake']),
     against,
     topicConfigs,
+    host: values.host === undefined ? undefined : (JSON.parse(values.host) as HostSetup),
     own: { ...(ownDefaults as Own), ...values },
     nodeOptions: positionals,
   };

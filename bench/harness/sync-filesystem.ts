@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 
-/** Flushes all dirty pages of the directory's filesystem, whichever process wrote them. */
-export function syncFilesystem(directory: string): void {
-  execFileSync('sync', ['--file-system', directory]);
+/** Flushes all dirty pages of the directories' filesystems, whichever process wrote them. */
+export function syncFilesystem(directories: string | readonly string[]): void {
+  execFileSync('sync', ['--file-system', ...[directories].flat()]);
 }

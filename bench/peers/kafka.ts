@@ -45,12 +45,19 @@ export async function startKafka(
   return isAvailable(found) ? startKafkaFromJars(found.value, directory, moreProperties, securedPort) : found;
 }
 
+/** The directories and memory of a broker that is fitted to its host. */
+interface BrokerResources {
+  readonly logDirs?: readonly string[];
+  readonly heapGib?: number;
+}
+
 /** Starts a broker from jars that are already downloaded. */
 export async function startKafkaFromJars(
   jars: string,
   directory: string,
   moreProperties = '',
   securedPort?: number,
+  { logDirs = [join(directory, 'logs')], heapGib }: BrokerResources = {},
 ): Promise<Peer<KafkaBroker>> {
   const [port, controllerPort] = [await freePort(), await freePort()];
   const properties = `${propertiesOf(1, port, controllerPort, securedPort)}controller.quorum.bootstrap.servers=127.0.0.1:${controllerPort}
@@ -58,7 +65,7 @@ offsets.topic.replication.factor=1
 transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 ${moreProperties}`;
-  const args = format(jars, directory, [join(directory, 'logs')], properties, ['--standalone']);
+  const args = format(jars, directory, logDirs, properties, ['--standalone'], heapGib);
   return isAvailable(args) ? { value: await launch(args.value, `127.0.0.1:${port}`) } : args;
 }
 
@@ -93,6 +100,7 @@ function format(
   logDirs: readonly string[],
   properties: string,
   options: readonly string[],
+  heapGib?: number,
 ): Peer<readonly string[]> {
   mkdirSync(directory, { recursive: true });
   const file = join(directory, 'server.properties');
@@ -104,7 +112,9 @@ function format(
   const args = [...java, 'kafka.tools.StorageTool', 'format', ...options, '-t', clusterId, '-c', file];
   const isFormatted = logDirs.every((logDir) => existsSync(join(logDir, 'meta.properties')));
   const failure = isFormatted ? undefined : runTool('java', args, { secondsMax: toolSecondsMax });
-  return failure === undefined ? { value: [...java, 'kafka.Kafka', file] } : { unavailable: `no Kafka: ${failure}` };
+  // The last heap size counts. A large heap is touched at startup, or its page faults would be charged to the measured runs.
+  const heap = heapGib === undefined ? [] : [`-Xms${heapGib}g`, `-Xmx${heapGib}g`, '-XX:+AlwaysPreTouch'];
+  return failure === undefined ? { value: [...java, ...heap, 'kafka.Kafka', file] } : { unavailable: `no Kafka: ${failure}` };
 }
 
 async function launch(args: readonly string[], address: string): Promise<KafkaBroker> {

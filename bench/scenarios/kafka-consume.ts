@@ -3,18 +3,18 @@
 // ```
 // node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B first read" --cache DIR [--quick]
 // ```
-import { join } from 'node:path';
 import { freeSizeOf, untilFreed } from '../harness/free-space.js';
+import { consumedSizeOf, directoriesOf, partitionsOf, startKafkaFor, startMillraceFor } from '../harness/host-setup.js';
 import type { Numbers } from '../harness/measurement.js';
 import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
-import { guarantees, startMillrace } from '../harness/node.js';
+import { guarantees } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import type { PersistentTool } from '../load/kafka/java.js';
 import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import { createTopic, deleteTopic } from '../load/kafka/topics.js';
 import { type BrokerVariant, meterUntilFlushed, synced } from '../load/kafka/variant.js';
-import { kafkaJars, startKafka } from '../peers/kafka.js';
+import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 
 interface ConsumeRun extends ResourceUsage, Pick<PerfConsumed, 'megabytesPerSecond' | 'busiestThreadShare'> {
@@ -23,21 +23,16 @@ interface ConsumeRun extends ResourceUsage, Pick<PerfConsumed, 'megabytesPerSeco
 
 type ConsumeVariant = BrokerVariant<ConsumeRun>;
 
-interface TopicContents {
-  readonly recordSize: number;
-  readonly partitions: number;
-}
-
-const cases = new Map<string, TopicContents>([
-  ['100 B first read', { recordSize: 100, partitions: 8 }],
-  ['1 KiB first read', { recordSize: 1024, partitions: 8 }],
+const recordSizes = new Map([
+  ['100 B first read', 100],
+  ['1 KiB first read', 1024],
 ]);
-const writtenSize = 3 * 2 ** 30;
-const quickWrittenSize = 96 << 20;
 
 /** Kafka's tools and the contents of each topic. */
-interface Work extends TopicContents {
-  readonly directory: string;
+interface Work {
+  readonly recordSize: number;
+  readonly partitions: number;
+  readonly directories: readonly string[];
   readonly jars: string;
   readonly producer: PersistentTool;
   readonly payloads: string;
@@ -54,11 +49,11 @@ async function fill(
 }
 
 async function consumeOnce(
-  { directory, jars, count, recordSize }: Work,
+  { directories, jars, count, recordSize }: Work,
   { broker }: ConsumeVariant,
   topic: string,
 ): Promise<ConsumeRun> {
-  const { result, ...spent } = await meterUntilFlushed(broker.pid, directory, () =>
+  const { result, ...spent } = await meterUntilFlushed(broker.pid, directories, () =>
     perfConsume(jars, broker.address, topic, count),
   );
   const { megabytesPerSecond, busiestThreadShare } = result;
@@ -70,7 +65,7 @@ async function consumeFreshTopic(work: Work, variant: ConsumeVariant): Promise<C
   await fill(work, variant, topic);
   const first = await consumeOnce(work, variant, topic);
   await deleteTopic(variant.broker.address, topic);
-  await untilFreed(() => freeSizeOf(work.directory));
+  await untilFreed(() => freeSizeOf(work.directories));
   return first;
 }
 
@@ -87,13 +82,12 @@ function numbersOf({ name, runs }: ConsumeVariant): Numbers {
   };
 }
 
-async function measure(context: ScenarioContext, written: TopicContents): Promise<void> {
-  const { recordSize } = written;
+async function measure(context: ScenarioContext, recordSize: number): Promise<void> {
   const jars = kafkaJars(context.cache);
   if (!isAvailable(jars)) return printMeasurement('kafka-consume', context.case, { unavailable: jars.unavailable });
   // Neither broker delays a group's first rebalance.
-  const node = await startMillrace(join(context.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
-  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  const node = await startMillraceFor(context, '--group-initial-rebalance-delay-ms', '0');
+  const kafka = await startKafkaFor(context);
   if (!isAvailable(kafka)) throw new Error(kafka.unavailable);
   const ours: ConsumeVariant = {
     name: 'ours',
@@ -103,9 +97,10 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
   };
   const kafkaVariant: ConsumeVariant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [] };
   const payloads = writePayloads(context.directory, recordSize);
-  const count = Math.floor((context.isQuick ? quickWrittenSize : writtenSize) / recordSize);
+  const count = Math.floor(consumedSizeOf(context) / recordSize);
   const producer = await startProducer(jars.value);
-  const work = { ...written, directory: context.directory, jars: jars.value, producer, payloads, count };
+  const [partitions, directories] = [partitionsOf(context), directoriesOf(context)];
+  const work = { recordSize, partitions, directories, jars: jars.value, producer, payloads, count };
   const [variants, topic] = [[ours, kafkaVariant], 'consumed'];
   for (const variant of variants) await fill(work, variant, topic);
   // Both brokers need about half a minute of JIT warm-up.
@@ -128,6 +123,7 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
 }
 
 const context = parseScenarioContext();
-const written = cases.get(context.case);
-if (written === undefined) throw new Error(`unknown case "${context.case}": expected one of ${[...cases.keys()].join(', ')}`);
-await measure(context, written);
+const recordSize = recordSizes.get(context.case);
+if (recordSize === undefined)
+  throw new Error(`unknown case "${context.case}": expected one of ${[...recordSizes.keys()].join(', ')}`);
+await measure(context, recordSize);

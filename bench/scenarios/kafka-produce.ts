@@ -3,11 +3,11 @@
 // ```
 // node dist/bench/scenarios/kafka-produce.js --directory DIR --case "100 B" --cache DIR [--quick]
 // ```
-import { join } from 'node:path';
 import { inEachMode } from '../harness/cores-awake.js';
 import { freeSizeOf } from '../harness/free-space.js';
+import { directoriesOf, partitionsOf, startKafkaFor, startMillraceFor } from '../harness/host-setup.js';
 import type { Numbers } from '../harness/measurement.js';
-import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
+import { guarantees, syncMethod } from '../harness/node.js';
 import { CacheFiller, emptyPageCache } from '../harness/page-cache.js';
 import {
   parseScenarioContext,
@@ -18,6 +18,7 @@ import {
 } from '../harness/scenario.js';
 import { ratiosPerRun } from '../harness/statistics.js';
 import { producedNumbers, readWorkCounters } from '../load/kafka/copies.js';
+import type { RunLength } from '../load/kafka/pace.js';
 import { startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import {
   cpuPerMillion,
@@ -30,7 +31,7 @@ import {
   warmUp,
 } from '../load/kafka/produce-runs.js';
 import { synced, unsynced } from '../load/kafka/variant.js';
-import { kafkaJars, startKafka } from '../peers/kafka.js';
+import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 
 const quickFillSize = 1 << 30;
@@ -47,6 +48,8 @@ interface Workload {
 
 const loads = new Map<string, Workload>([
   ['100 B', { recordSize: 100, memory: 'as it is' }],
+  // `npm run qualify` uses this case, because it must neither drop nor fill the page cache of someone's host.
+  ['1 KiB', { recordSize: 1024, memory: 'as it is' }],
   ['1 KiB on empty page cache', { recordSize: 1024, memory: 'empty' }],
   ['1 KiB on full page cache', { recordSize: 1024, memory: 'full' }],
 ]);
@@ -65,14 +68,23 @@ function memoryPreparation(
   return unavailable === undefined ? { prepare: () => void emptyPageCache() } : { unavailable };
 }
 
+function runLengthOf({ host, isQuick, directory }: ScenarioContext, recordSize: number): RunLength {
+  if (host === undefined) {
+    // Use at most half the free space, because a node rejects records before its disk is full.
+    return { runSeconds: isQuick ? 1 : 30, countMax: Math.floor(freeSizeOf(directory) / 2 / recordSize) };
+  }
+  const countMax = Math.floor(host.runSizeMax / recordSize);
+  return { runSeconds: host.runSeconds, countMax, totalCountMax: countMax };
+}
+
 async function measure(context: ScenarioContext, load: Workload): Promise<void> {
   const { recordSize } = load;
   const jars = kafkaJars(context.cache);
   const memory = memoryPreparation(load, context);
   const unavailable = isAvailable(jars) ? memory.unavailable : jars.unavailable;
   if (unavailable !== undefined || !isAvailable(jars)) return printMissingDependency(context, scenario, unavailable ?? '');
-  const node = await startMillrace(join(context.directory, 'data'));
-  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  const node = await startMillraceFor(context);
+  const kafka = await startKafkaFor(context);
   if (!isAvailable(kafka)) throw new Error(kafka.unavailable);
   const broker = { pid: node.pid, address: node.kafka };
   const ours: ProduceVariant = { name: 'ours', broker, configs: synced, runs: [] };
@@ -81,14 +93,12 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
   const variants = [ours, unsyncedVariant, kafkaVariant] as const;
   const produceLoad: ProduceLoad = {
     producer: await startProducer(jars.value),
-    directory: context.directory,
+    directories: directoriesOf(context),
     payloads: writePayloads(context.directory, recordSize),
-    partitions: 8,
+    partitions: partitionsOf(context),
     ...(memory.prepare === undefined ? {} : { prepare: memory.prepare }),
     firstCount: Math.ceil((context.isQuick ? quickFirstSize : firstSize) / (recordSize + 100)),
-    runSeconds: context.isQuick ? 1 : 30,
-    // Use at most half the free space, because a node rejects records before its disk is full.
-    countMax: Math.floor(freeSizeOf(context.directory) / 2 / recordSize),
+    ...runLengthOf(context, recordSize),
     runs: runCountOf(context),
   };
   const paces = await warmUp(variants, produceLoad);

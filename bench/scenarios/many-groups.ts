@@ -2,18 +2,17 @@
 // ```
 // node dist/bench/scenarios/many-groups.js --directory DIR --case 1000 --native PROGRAM --cache DIR [--quick]
 // ```
-import { join } from 'node:path';
 import { inEachMode } from '../harness/cores-awake.js';
+import { directoriesOf, startKafkaFor, startMillraceFor } from '../harness/host-setup.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter, residentKibOf } from '../harness/meters/processes.js';
 import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
-import { guarantees, startMillrace, syncMethod } from '../harness/node.js';
+import { guarantees, syncMethod } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { Groups } from '../load/kafka/groups.js';
 import { createTopic } from '../load/kafka/topics.js';
 import { type Broker, type BrokerVariant, meterUntilFlushed, unsynced } from '../load/kafka/variant.js';
-import { startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 
 const topic = 'read-by-many';
@@ -47,8 +46,8 @@ async function createVariant(
   return { name, broker, configs, runs: [], groups, joinSeconds, grownMib: (residentKibOf(broker.pid) - resident) / 1024 };
 }
 
-async function runOnce({ directory }: ScenarioContext, { broker, groups }: GroupVariant, commits: number): Promise<CommitRun> {
-  const { result: client, ...spent } = await meterUntilFlushed(broker.pid, directory, async () => {
+async function runOnce(context: ScenarioContext, { broker, groups }: GroupVariant, commits: number): Promise<CommitRun> {
+  const { result: client, ...spent } = await meterUntilFlushed(broker.pid, directoriesOf(context), async () => {
     const own = meter(process.pid);
     await groups.commit(commits);
     return own();
@@ -72,8 +71,8 @@ function numbersOf({ name, runs, joinSeconds, grownMib }: GroupVariant): Numbers
 async function measure(context: ScenarioContext, count: number): Promise<void> {
   const commits = context.isQuick ? 2_000 : 20_000;
   // No initial rebalance delay, as in the peer's configuration.
-  const node = await startMillrace(join(context.directory, 'data'), '--group-initial-rebalance-delay-ms', '0');
-  const kafka = await startKafka(context.cache, join(context.directory, 'kafka'));
+  const node = await startMillraceFor(context, '--group-initial-rebalance-delay-ms', '0');
+  const kafka = await startKafkaFor(context);
   const ours = await createVariant('ours', { pid: node.pid, address: node.kafka }, unsynced, count);
   const peers = isAvailable(kafka) ? [await createVariant('kafka', kafka.value, {}, count)] : [];
   const variants = [ours, ...peers];

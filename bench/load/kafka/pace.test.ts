@@ -39,3 +39,19 @@ test('accepts a short run that has the maximum record count', async () => {
   const pace = await Pace.calibrate({ ...length, countMax: 5000 }, 1000, broker.run);
   expect((await pace.fullRun(broker.run)).steadySeconds).toBeLessThan(5);
 });
+
+test.each([100, 1000, 5000, 1e6])('at %i records/s, no step exceeds the total, also if the broker gets faster', async (rate) => {
+  const [broker, totalCountMax] = [brokerAt(rate), 60_000];
+  let sentCount = 0;
+  const run = (counts: Counts) => {
+    sentCount += counts.count;
+    broker.recordsPerSecond *= 1.5;
+    return broker.run(counts);
+  };
+  const pace = await Pace.calibrate({ ...length, countMax: totalCountMax, totalCountMax }, 500, run);
+  expect(sentCount).toBeLessThanOrEqual(totalCountMax);
+  sentCount = 0;
+  await pace.fullRun(run);
+  expect(sentCount).toBeGreaterThan(0);
+  expect(sentCount).toBeLessThanOrEqual(totalCountMax);
+});

@@ -3,6 +3,8 @@ export interface RunLength {
   readonly runSeconds: number;
   /** Maximum records per run. A run with this many is accepted however short it is. */
   readonly countMax: number;
+  /** Maximum records of the whole calibration, and of each measured run together with its discarded attempts. */
+  readonly totalCountMax?: number;
 }
 
 export interface Counts {
@@ -39,8 +41,11 @@ export class Pace {
   /** Finds the rate with runs that together last as long as one measured run. They also warm up the variant. */
   static async calibrate(length: RunLength, firstCount: number, run: (counts: Counts) => Promise<Timed>): Promise<Pace> {
     const pace = new Pace(length);
-    for (let seconds = 0, count = firstCount; seconds < length.runSeconds; count = pace.#countFor(warmUpRunShare)) {
+    let leftCount = length.totalCountMax ?? Number.POSITIVE_INFINITY;
+    for (let seconds = 0, count = firstCount; seconds < length.runSeconds && leftCount >= firstCount;) {
       seconds += pace.#recordRate(await run({ count, warmUpCount: 0 })).steadySeconds;
+      leftCount -= count;
+      count = Math.min(pace.#countFor(warmUpRunShare), leftCount);
     }
     return pace;
   }
@@ -49,10 +54,13 @@ export class Pace {
   async fullRun<Run extends Timed>(run: (counts: Counts) => Promise<Run>): Promise<FullRun<Run>> {
     const { runSeconds, countMax } = this.#length;
     const shares = rampUpShare + 1 + marginShare;
+    let leftCount = this.#length.totalCountMax ?? Number.POSITIVE_INFINITY;
     for (let tooShortCount = 0; ; tooShortCount++) {
-      const count = this.#countFor(shares);
+      const count = Math.min(this.#countFor(shares), leftCount);
       const result = this.#recordRate(await run({ count, warmUpCount: Math.floor((count * rampUpShare) / shares) }));
-      if (result.steadySeconds >= runSeconds || count === countMax) return { ...result, tooShortCount };
+      leftCount -= count;
+      const canRepeat = count < countMax && this.#countFor(shares) <= leftCount;
+      if (result.steadySeconds >= runSeconds || !canRepeat) return { ...result, tooShortCount };
     }
   }
 

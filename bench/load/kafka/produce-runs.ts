@@ -25,8 +25,8 @@ export type ProduceRun = FullRun<ProduceAttempt>;
 export interface ProduceLoad extends RunLength {
   /** One producer JVM, shared by all variants. */
   readonly producer: PersistentTool;
-  /** A directory on the disk being measured. */
-  readonly directory: string;
+  /** A directory on each disk being measured. */
+  readonly directories: readonly string[];
   readonly payloads: string;
   readonly partitions: number;
   /** Record count of each variant's first run, when its rate is still unknown. */
@@ -61,18 +61,18 @@ export async function measureProduce(paces: Paces, load: ProduceLoad): Promise<v
 }
 
 async function produceOnce(variant: ProduceVariant, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceAttempt> {
-  const { producer, directory, payloads, partitions } = load;
+  const { producer, directories, payloads, partitions } = load;
   const { address } = variant.broker;
   const topic = `produced-${variant.name}-${randomUUID()}`;
   await createTopic(address, { name: topic, partitions, configs: variant.configs });
   load.prepare?.();
-  const { result, ...spent } = await meterUntilFlushed(variant.broker.pid, directory, () =>
+  const { result, ...spent } = await meterUntilFlushed(variant.broker.pid, directories, () =>
     perfProduce(producer, { address, topic, count, warmUpCount, payloads }),
   );
   const stored = (await recordCounts(address, topic, partitions)).reduce((sum, one) => sum + one, 0);
   if (stored !== count) throw new Error(`${variant.name} acknowledged ${count} records but stores ${stored}`);
   await deleteTopic(address, topic);
-  await untilFreed(() => freeSizeOf(directory));
+  await untilFreed(() => freeSizeOf(directories));
   const { recordsPerSecond, p99Ms, busiestThreadShare } = result;
   const steadySeconds = (count - warmUpCount) / recordsPerSecond;
   return { ...spent, client: result, recordCount: count, recordsPerSecond, steadySeconds, p99Ms, busiestThreadShare };

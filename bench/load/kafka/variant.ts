@@ -31,10 +31,10 @@ export const unsynced = { durability: 'buffered' } as const;
  * Measures the usage of a server and of the kernel's storage threads during `work`, until everything written is on disk.
  * Late writeback is thus charged to this server and does not disturb the next run.
  */
-export async function meterUntilFlushed<Result>(pid: Pids, directory: string, work: () => Promise<Result>) {
-  syncFilesystem(directory);
+export async function meterUntilFlushed<Result>(pid: Pids, directories: string | readonly string[], work: () => Promise<Result>) {
+  syncFilesystem(directories);
   const [server, kernel] = [meter(pid), kernelMeter()];
   const result = await work();
-  syncFilesystem(directory);
+  syncFilesystem(directories);
   return { result, server: server(), kernelSeconds: kernel() };
 }

@@ -33,7 +33,7 @@ export async function measureProduceRate(clusters: Clusters, recordSize: number)
   const [ours, buffered, kafka] = variants;
   const load: ProduceLoad = {
     producer: await startProducer(clusters.jars),
-    directory: context.directory,
+    directories: [context.directory],
     payloads: writePayloads(context.directory, recordSize),
     partitions: 8,
     firstCount: Math.ceil((context.isQuick ? 4 << 20 : 128 << 20) / (recordSize + 100)),
