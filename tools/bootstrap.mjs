@@ -10,7 +10,7 @@ import { build, isBuilt } from './bootstrap/build.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
 import { addonTypes, dist, nodeModules } from './bootstrap/paths.mjs';
 import { UserError } from './bootstrap/problem.mjs';
-import { requireHost, requireTools } from './bootstrap/requirements.mjs';
+import { requireHost, requireJava, requireTools } from './bootstrap/requirements.mjs';
 import { usageOf } from './bootstrap/usage.mjs';
 
 /**
@@ -35,12 +35,13 @@ const scripts = {
   package: ['tools/package.js'],
   'api-reference': ['tools/api-reference.js'],
   bench: ['bench/runner.js'],
+  qualify: ['bench/qualify/qualify.js'],
   soak: ['bench/soak/soak.js'],
   generate: ['tools/generate.js'],
 };
 
 /** These scripts measure or ship the addon, so they use the optimized build whichever kind the clone has chosen. */
-const optimizedScripts = ['bench', 'soak', 'package'];
+const optimizedScripts = ['bench', 'qualify', 'soak', 'package'];
 
 /** Applies the options of `npm run build`. @param {readonly string[]} args */
 function applyBuildOptions(args) {
@@ -76,6 +77,8 @@ async function main([script = '', ...args]) {
     return;
   }
   requireHost({ platform: process.platform, nodeVersion: process.versions.node });
+  // The first build takes minutes, so what this script needs besides is checked before it.
+  if (script === 'qualify') await requireJava();
   if (script === 'build') applyBuildOptions(args);
   const kind = optimizedScripts.includes(script) ? 'optimized' : chosenBuildKind();
   const isGenerating = script === 'generate';

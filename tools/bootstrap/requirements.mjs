@@ -25,6 +25,18 @@ const required = [
   { command: 'cc', install: 'install a C compiler (Debian: apt install gcc libc6-dev; Fedora: dnf install gcc)' },
 ];
 
+const installJdk = 'install JDK 25 or newer (Debian: apt install openjdk-25-jdk-headless; or https://adoptium.net)';
+
+/** @type {readonly Requirement[]} */
+const requiredForKafka = [
+  { command: 'java', atLeast: [25, 0], install: installJdk },
+  { command: 'javac', atLeast: [25, 0], install: installJdk },
+  {
+    command: 'mvn',
+    install: 'install Maven, which downloads Apache Kafka (Debian: apt install maven; Fedora: dnf install maven)',
+  },
+];
+
 /**
  * Checks the platform and the Node version. This is cheap and runs on every start.
  * @param {{ platform: string, nodeVersion: string }} host
@@ -39,7 +51,17 @@ export function requireHost({ platform, nodeVersion }) {
 /** Checks the tools that a build needs, and reports all missing ones at once. */
 export async function requireTools() {
   addCargoHome();
-  const problems = await Promise.all(required.map(checkRequirement));
+  await requireAll(required);
+}
+
+/** Checks the tools that download and run Apache Kafka. */
+export function requireJava() {
+  return requireAll(requiredForKafka);
+}
+
+/** @param {readonly Requirement[]} requirements */
+async function requireAll(requirements) {
+  const problems = await Promise.all(requirements.map(checkRequirement));
   const lines = problems.filter((line) => line !== undefined);
   if (lines.length > 0) throw new UserError(lines.join('\n'));
 }
@@ -61,13 +83,13 @@ async function checkRequirement({ command, atLeast, install }) {
     return `${command} is missing: ${install}`;
   }
   if (atLeast === undefined || isAtLeast(output, atLeast)) return undefined;
-  return `${command} is too old (${output.trim()}): ${install}`;
+  return `${command} is too old (${output.trim().split('\n')[0]}): ${install}`;
 }
 
-/** @param {string} text the first "N.N" in it is the version @param {readonly [number, number]} atLeast */
+/** @param {string} text the first "N" or "N.N" in it is the version @param {readonly [number, number]} atLeast */
 export function isAtLeast(text, [major, minor]) {
-  const found = /(\d+)\.(\d+)/.exec(text);
+  const found = /(\d+)(?:\.(\d+))?/.exec(text);
   if (found === null) return false;
-  const [foundMajor, foundMinor] = [Number(found[1]), Number(found[2])];
+  const [foundMajor, foundMinor] = [Number(found[1]), Number(found[2] ?? 0)];
   return foundMajor > major || (foundMajor === major && foundMinor >= minor);
 }

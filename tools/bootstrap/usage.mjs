@@ -33,7 +33,7 @@ Other options go to millrace start. Each node has one shard unless --shards is g
   },
   build: {
     text: `Installs dependencies and builds whatever is out of date.\n
-  --incremental  from now on, recompile only what a Rust edit changed; bench, soak and package still use the optimized addon
+  --incremental  from now on, recompile only what a Rust edit changed; bench, qualify, soak and package still use the optimized addon
   --optimized    from now on, compile the addon as it is shipped (the default)`,
     example: 'npm run build -- --incremental',
   },
@@ -90,6 +90,15 @@ An x64 machine also builds for arm64 if it has the cross compiler, and otherwise
 
   FOLDER  where to write it (default: dist/api-reference)`,
     example: 'npm run api-reference',
+  },
+  qualify: {
+    text: `Measures this host, compares Millrace with Apache Kafka on the same drives, and writes a report and a hardware profile
+for a pull request. It takes about half an hour, saturates the drives, and leaves existing files unchanged.
+Needs JDK 25 and Maven, but not root. See docs/operating/qualify.md.\n
+  --data DIR[,DIR]  an existing directory on each drive
+  --name NAME       the name of the report and the profile (default: the cores, memory, processor, filesystem and drives)
+  --quick           a rehearsal of about five minutes, whose files go to bench/results and should not be quoted`,
+    example: 'npm run qualify -- --data /mnt/nvme0,/mnt/nvme1 --name epyc-32-cores-2-nvme',
   },
   soak: {
     text: `Runs mixed load on three secured nodes, and checks that nothing is lost and that their memory stays flat.

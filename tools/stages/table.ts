@@ -116,6 +116,7 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/e2e\/(cli\/shell\.long|cluster\/sdk-transactions\.long|examples\/)/, 'curl'],
   [/e2e\/(cli\/shell\.long|security\/development)/, 'kcat'],
   [/e2e\/browser\/nginx/, 'nginx'],
+  [/bench\/qualify\/qualify\.long/, 'jvm'],
   [/e2e\/cluster\/clocks|fault\/disk\/health/, 'faketime'],
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],
@@ -173,6 +174,8 @@ function fileStage(file: string): Stage {
   if (/\/(state|table)-costs\.long/.test(file)) return { ...stageIn('long'), runsAlone: true };
   // This test compiles the load generator, and its 20,000 visitors need two whole cores.
   if (file.endsWith('/visitor-crowd.long.test.ts')) return { ...stageIn('long'), runsAlone: true, secondsMax: 1800 };
+  // This test saturates the disk, and the command that it runs syncs the whole filesystem.
+  if (file === 'bench/qualify/qualify.long.test.ts') return { ...stageIn('long'), runsAlone: true, secondsMax: 1800 };
   if (isLong(file)) return stageIn('long');
   return stageIn(/^test\/\w+\/(browser|crash)\//.exec(file)?.[1] ?? 'e2e');
 }
