@@ -7,7 +7,13 @@ import { root } from '#paths';
 import { version } from '#ts/broker/version';
 import { completionScript, shells } from '#ts/cli/completion';
 import { registry } from '#ts/cli/registry';
-import { type Architecture, buildableArchitectures, crossCompileAddon, crossTools } from './release/architectures.js';
+import {
+  type Architecture,
+  buildableArchitectures,
+  crossCompileAddon,
+  crossTools,
+  ownAddonPath,
+} from './release/architectures.js';
 import { brokerComponents, libraryComponents, referenceComponents } from './release/components.js';
 import { buildDebianPackage } from './release/debian.js';
 import { publishedPackages, readManifest, writeLibrary } from './release/library-package.js';
@@ -31,7 +37,7 @@ async function buildHostPackages(architecture: Architecture, scratch: string): P
   const node = writeNodeRuntime(architecture, tree, scratch);
   console.error(`Node.js ${node.version} matches its pinned hashes; collecting the program`);
   writeProgramTree(tree);
-  const addon = join(tree, 'dist/millrace.node');
+  const addon = join(tree, ownAddonPath);
   writeAddon(architecture, addon);
   for (const shell of shells) writeFileSync(join(tree, `share/millrace.${shell}`), await completionScript(shell, registry));
   const headers = headersOf(architecture, [...node.files.map((path) => join(tree, path)), addon]);

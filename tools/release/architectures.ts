@@ -20,7 +20,7 @@ const crossPrefix = 'aarch64-linux-gnu-';
 export const crossTools = `apt-get install gcc-aarch64-linux-gnu libc6-dev-arm64-cross; rustup target add ${architectures.arm64.rustTarget}`;
 
 /** Makes cargo link for arm64. This is not in .cargo/config.toml, which would also apply on an arm64 host without that compiler. */
-export const crossLinker = { CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER: `${crossPrefix}gcc` };
+const crossLinker = { CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER: `${crossPrefix}gcc` };
 
 export function hostArchitecture(): Architecture {
   if (process.arch === 'x64' || process.arch === 'arm64') return process.arch;
@@ -39,9 +39,12 @@ export function binaryTool(name: 'strip' | 'objdump', architecture: Architecture
   return architecture === process.arch ? name : crossPrefix + name;
 }
 
+/** Where the addon is in a tarball, which has only one. */
+export const ownAddonPath = 'dist/millrace.node';
+
 /** Where an architecture's addon is, in the clone and in the npm package. ts/native/load.ts chooses among them. */
 export function addonPathOf(architecture: Architecture): string {
-  return architecture === process.arch ? 'dist/millrace.node' : `dist/millrace.${architecture}.node`;
+  return architecture === process.arch ? ownAddonPath : `dist/millrace.${architecture}.node`;
 }
 
 /** Compiles the arm64 addon on x64, with the options that tools/bootstrap/addon.mjs uses for the machine's own. */

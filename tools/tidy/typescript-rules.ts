@@ -43,7 +43,7 @@ export const addonImporter: Rule = (tree) =>
   matchingLines(tree, {
     in: typescript,
     notIn: new RegExp(
-      `^(ts/native/(load|server-library)|tools/(sanitize|release/program-tree))\\.ts$|${testFile.source}|${ownPatterns.source}`,
+      `^(ts/native/(load|server-library)|tools/(sanitize|release/architectures))\\.ts$|${testFile.source}|${ownPatterns.source}`,
     ),
     pattern: /\bcreateRequire\b|process\.dlopen|\.node['"`]/,
     text: 'only ts/native/load.ts may load the addon',
