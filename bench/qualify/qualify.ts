@@ -15,9 +15,11 @@ import { runChild } from '../harness/child.js';
 import type { HostSetup } from '../harness/host-setup.js';
 import { describeMachine, profileOf, startSession } from '../harness/machine.js';
 import { type BenchPaths, measureAll, showProgress } from '../harness/measuring.js';
+import { seesKernelThreads } from '../harness/meters/processes.js';
 import { parseOptions } from '../harness/options.js';
 import { formatDuration } from '../harness/progress.js';
 import { removeScratch } from '../harness/scratch.js';
+import { syncFilesystem } from '../harness/sync-filesystem.js';
 import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 import { type Measured, resultsOf, serializeResults } from '../report/results.js';
@@ -30,6 +32,7 @@ import {
   type QualifiedProfile,
   type Report,
   reportText,
+  setupDoubtsOf,
   withoutNames,
 } from './report.js';
 import { inspectDrive, openWorkspace } from './workspace.js';
@@ -66,10 +69,15 @@ Millrace may write each of its records twice.
 It uses at most half of a drive's free space, and only these new directories, which it deletes afterwards:
   ${directories.join('\n  ')}\n`);
 
+  const lacksKernelCpu = !seesKernelThreads();
+  warnOf(setupDoubtsOf(describeMachine(root, home, session).commit, lacksKernelCpu));
+  // The kernel would otherwise write back the build's files meanwhile, which would count as another program's load.
+  syncFilesystem(directories);
   const profileFile = await qualify(run, directories);
   if (profileFile === undefined) return 1;
   const profileText = readFileSync(profileFile, 'utf8');
   const profile = JSON.parse(profileText) as QualifiedProfile;
+  warnOf(profile.measured.warnings);
   const setup: HostSetup = {
     directories: directories.map((directory) => join(directory, 'brokers')),
     profile: profileFile,
@@ -79,7 +87,7 @@ It uses at most half of a drive's free space, and only these new directories, wh
   };
   const rows = await compare(run, home, setup);
   const results = withoutNames(resultsOf(rows, describeMachine(root, home, session), isQuick));
-  const report: Report = { profile, results, setup, kafkaVersion };
+  const report: Report = { profile, results, setup, kafkaVersion, lacksKernelCpu };
 
   const text = reportText(report);
   const files = filesOf(name);
@@ -93,6 +101,11 @@ It uses at most half of a drive's free space, and only these new directories, wh
   }
   console.log(`\n${nextStep(report)}`);
   return results.measurements.some((result) => problemOf(result) !== undefined) ? 1 : 0;
+}
+
+/** Tells the user early, who can then stop the run and repeat it without losing half an hour. */
+function warnOf(doubts: readonly string[]): void {
+  for (const doubt of doubts) console.log(`The report will not be marked as verified: ${doubt}`);
 }
 
 /** Returns the run, or everything that prevents it. */

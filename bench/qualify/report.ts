@@ -30,6 +30,8 @@ export interface Report {
   readonly results: Results;
   readonly setup: Omit<HostSetup, 'directories' | 'profile'>;
   readonly kafkaVersion: string;
+  /** Set if the CPU figures leave out the kernel's storage threads. */
+  readonly lacksKernelCpu?: boolean;
 }
 
 /** The files of a run, relative to the repository. */
@@ -63,15 +65,22 @@ export function problemOf(result: Result): string | undefined {
 }
 
 /** The reasons why the figures should not be quoted. A run without any is verified. */
-export function doubtsOf({ profile, results }: Report): readonly string[] {
-  const { commit } = results.machine;
+export function doubtsOf({ profile, results, lacksKernelCpu = false }: Report): readonly string[] {
   const ofCases = results.measurements.flatMap((result) => {
     const doubt = problemOf(result) ?? disturbanceWarning(result.conditions)?.toLowerCase();
     return doubt === undefined ? [] : [`${nameOf(result)}: ${doubt}.`];
   });
-  const isCommitted = /^[0-9a-f]+$/.test(commit);
   // The profile's warnings include that of a quick run.
-  return [...profile.measured.warnings, ...ofCases, ...(isCommitted ? [] : ['The code that ran is not that of a commit.'])];
+  return [...profile.measured.warnings, ...ofCases, ...setupDoubtsOf(results.machine.commit, lacksKernelCpu)];
+}
+
+/** The doubts that are known before anything is measured. */
+export function setupDoubtsOf(commit: string, lacksKernelCpu: boolean): readonly string[] {
+  const hidden = "The kernel's threads cannot be seen, as in a container, so the CPU figures leave out write-back.";
+  return [
+    ...(/^[0-9a-f]+$/.test(commit) ? [] : ['The code that ran is not that of a commit.']),
+    ...(lacksKernelCpu ? [hidden] : []),
+  ];
 }
 
 /** The metrics of a case, without the variant's prefix, and the factors that convert them to the units of the tables. */
@@ -147,7 +156,8 @@ function comparison({ results }: Report): readonly string[] {
     table([header, ...lines.map((line) => [line.title, ...cellsOf(line, line.cpu)])]),
     '### Rate of one client, in 1000 records/s',
     'One client rarely saturates a large host, so these rates are not its limits. The client counts as the bottleneck if one of ' +
-      'its threads used 90 % of a core. The rate then understates the broker, so compare the CPU instead.',
+      'its threads used 90 % of a core. The rate then understates the broker, so compare the CPU instead. Kafka also serves one ' +
+      "connection's requests one at a time, so its rate here is that of about one thread, however many it has.",
     table([
       [...header, 'The client was the bottleneck'],
       ...lines.map((line) => [line.title, ...cellsOf(line, line.rate), bottleneckOf(line)]),

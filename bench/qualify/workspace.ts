@@ -48,7 +48,7 @@ export function inspectDrive(given: string): Drive | string {
   try {
     accessSync(path, constants.W_OK | constants.X_OK);
   } catch {
-    return `${given} is not writable for this user`;
+    return `${given} is not writable for this user: create a directory in it with sudo install -d -o "$USER" DIRECTORY, and give that`;
   }
   return { path, device: status.dev, freeSize: freeSizeOf(path) };
 }

@@ -106,6 +106,11 @@ export function kernelMeter(): () => number {
   return () => increaseSince(before, storageTimes()) / 1e9;
 }
 
+/** False in a container, or if /proc is mounted with `hidepid`. `kernelMeter` then reports 0. */
+export function seesKernelThreads(): boolean {
+  return storageTimes().size > 0;
+}
+
 /** Returns the CPU time of each kernel storage thread, in nanoseconds. */
 function storageTimes(): ThreadCounts {
   const times = new Map<string, number>();

@@ -5,6 +5,10 @@
   register: upload
   diff: false
 
+- name: Install the libraries that Node.js needs on arm64
+  ansible.builtin.apt: { name: [libatomic1, libstdc++6], cache_valid_time: 86400 }
+  when: "'_arm64' in deb and not ansible_check_mode"
+
 # The checksum tells apart two builds with one version. Every installation makes a new folder "current", without the mark.
 # The alert rules are among the documents, which minimal systems leave out.
 - name: Install the package
