@@ -36,6 +36,8 @@ pub use os::allocator::set_mmap_threshold;
 pub use os::descriptors::{descriptors_max, duplicate_descriptor};
 pub use os::doorbell::Doorbell;
 pub use os::exit::exit_immediately;
+#[cfg(test)]
+pub use os::large_pages::page_size;
 pub use os::large_pages::{LARGE_PAGE_SIZE, prefer_large_pages};
 pub use os::prefetch::{prefetch, prefetch_next_slot};
 pub use os::supervisor::notify_supervisor;

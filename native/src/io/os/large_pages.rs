@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 pub const LARGE_PAGE_SIZE: usize = 2 << 20;
 
 /// The size of an ordinary page. It is 4 KiB on x86-64, while an arm64 kernel may use 4, 16 or 64 KiB.
-pub(in crate::io) fn page_size() -> u64 {
+pub fn page_size() -> u64 {
     static SIZE: LazyLock<u64> = LazyLock::new(|| {
         // SAFETY: no memory is passed.
         u64::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).expect("Linux reports its page size")

@@ -4,7 +4,7 @@
 use super::compaction::keyed;
 use super::fixture::{batch_of, contents_of, id};
 use super::real_files::TempDir;
-use crate::io::{Io, IoChoice, SharedFile, open_io};
+use crate::io::{Io, IoChoice, SharedFile, open_io, page_size};
 use crate::storage::cleaning::CompactionConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, SegmentName};
@@ -130,13 +130,14 @@ impl Fixture {
         let ReadOutcome::FileRegion(whole) = self.request_read_sized(0, LARGE) else { panic!("expected a file region") };
         self.release(&whole);
         self.checkpoint();
-        let evicted_position = (whole.span.position + whole.span.size as u64 / 2) / 4096 * 4096;
+        let page = page_size();
+        let evicted_position = (whole.span.position + whole.span.size as u64 / 2) / page * page;
         let file = std::fs::File::options().read(true).write(true).open(self.path(0)).expect("opens");
         before_eviction((&file, evicted_position));
         let shared = SharedFile::open(&self.path(0)).expect("opens");
-        shared.evict_pages(evicted_position as i64, 4096);
-        assert!(!shared.is_resident(evicted_position, 4096), "the file system did not evict the page");
-        assert!(shared.is_resident(whole.span.position, 4096), "only that page was evicted");
+        shared.evict_pages(evicted_position as i64, page as i64);
+        assert!(!shared.is_resident(evicted_position, page as usize), "the file system did not evict the page");
+        assert!(shared.is_resident(whole.span.position, page as usize), "only that page was evicted");
         (whole, evicted_position)
     }
 
