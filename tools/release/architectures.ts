@@ -20,7 +20,7 @@ const crossPrefix = 'aarch64-linux-gnu-';
 export const crossTools = `apt-get install gcc-aarch64-linux-gnu libc6-dev-arm64-cross; rustup target add ${architectures.arm64.rustTarget}`;
 
 /** Makes cargo link for arm64. This is not in .cargo/config.toml, which would also apply on an arm64 host without that compiler. */
-const crossLinker = { CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER: `${crossPrefix}gcc` };
+export const crossLinker = { CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER: `${crossPrefix}gcc` };
 
 export function hostArchitecture(): Architecture {
   if (process.arch === 'x64' || process.arch === 'arm64') return process.arch;

@@ -66,6 +66,11 @@ export const optionalTools = {
     probe: ['sh', '-ec', arm64Probe],
     install: `x64 Debian; ${crossTools}; apt-get install qemu-user-static libstdc++6-arm64-cross`,
   },
+  // Boots Debian's arm64 kernels, as test/packages/arm64-machine.ts requires.
+  arm64Machine: {
+    probe: ['sh', '-ec', 'PATH=$PATH:/usr/sbin; qemu-system-aarch64 --version; cpio --version; mke2fs -V; xz -V; apt-get -v'],
+    install: 'Debian; apt-get install qemu-system-arm cpio e2fsprogs xz-utils',
+  },
   // Java sources are run directly, and jars are downloaded.
   jvm: {
     probe: ['sh', '-c', 'mvn --version && javac -version'],

@@ -5,6 +5,7 @@
 
 import { availableParallelism } from 'node:os';
 import { root } from '#paths';
+import { architectures, crossLinker } from '../release/architectures.js';
 import { listFiles } from '../tidy/tree.js';
 import type { OptionalTool } from './optional-tools.js';
 import type { Stage } from './stage.js';
@@ -69,8 +70,39 @@ const rust: Stage = {
   filter: (pattern) => [pattern],
 };
 
+/** The storage tests. Emulation is slow, so only some of those that run a whole store on the simulated disk are among them. */
+const arm64Tests = [
+  ...['storage::', 'io::disk::', 'protocol::records::', 'ring::', 'key_index::'],
+  ...['key_map', 'tests', 'throttle'].map((name) => `compaction::${name}::`),
+  ...['appends', 'corruption', 'journal', 'whole_blocks'].map((name) => `testing::sim::tests::${name}::`),
+];
+
+/** qemu-user cannot run these. test/packages/arm64-kernels.test.ts runs them on arm64 kernels. */
+const testsThatNeedKernel = [
+  // It has no io_uring.
+  ...['uring::', 'suite::equivalence::', 'threads::pool::'],
+  // It has neither cachestat nor mlock2.
+  ...['shared_file::', 'the_consumed_range_is_evicted', 'locking_an_unavailable_page'],
+  // These start their own binary again with resource limits, install a seccomp filter, or need io_uring.
+  'suite::restricted::',
+];
+
+const rustArm64: Stage = {
+  ...rustStage(
+    'rust-arm64',
+    ...[...withoutNode, '--lib', '--target', architectures.arm64.rustTarget, '--', ...arm64Tests],
+    ...[longRustTests, ...testsThatNeedKernel].flatMap((name) => ['--skip', name]),
+  ),
+  needs: ['arm64'],
+};
+const inQemuUser = withEnv({
+  ...crossLinker,
+  CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER: 'qemu-aarch64-static -cpu neoverse-n1 -L /usr/aarch64-linux-gnu',
+});
+
 const otherRustStages: readonly Stage[] = [
   rustStage('rust-long', ...withoutNode, '--lib', longRustTests),
+  inQemuUser(rustArm64),
   // The few examples in comments need no optimized crate.
   rustStage('rust-docs', '--no-default-features', '--doc', '--config', 'profile.dev.package.millrace-native.opt-level=0'),
   rustStage('loom', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
@@ -359,6 +391,10 @@ const packageStages: readonly Stage[] = [
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
   ...filesIn('packages', 'contents libraries registry').map((file) => vitestStage(nameOf(file), 'packages', [file])),
   vitestStage('packages/arm64', 'packages', filesIn('packages', 'arm64'), 'arm64', 'chromium'),
+  {
+    ...vitestStage('packages/arm64-kernels', 'packages', filesIn('packages', 'arm64-kernels'), 'arm64', 'arm64Machine'),
+    secondsMax: 7200,
+  },
   ...filesIn('packages', 'bad-day connect install three-hosts').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),
