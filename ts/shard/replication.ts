@@ -60,7 +60,10 @@ export class Replication {
   readonly #dialer: LeaderDialer;
   /** The partitions that the leader's node may have moved from their default shard to another. Rust must be told which. */
   readonly #movedLeaders = new Set<string>();
-  /** The partitions that are exceptions to the default, which is to stop replicating while this node's disk is full. */
+  /**
+   * While this node's disk is full, its replicas normally stop replicating. These partitions have another rule, in their role's
+   * `whenFull`. They are remembered so that Rust can be told when one returns to the normal rule.
+   */
   readonly #neededWhenFull = new Set<string>();
   /** The links that this thread's gateway waits for, to forward batches on them. */
   readonly #wanted = new Set<PeerShard & { readonly onLinked: () => void }>();

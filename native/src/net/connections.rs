@@ -47,7 +47,8 @@ pub enum MemoryWait {
     Buffer,
     /// Memory is short, and the connection gets no further buffer until its earlier frames have been released.
     OwnFrames,
-    /// The frame is too large for the pool of receive buffers. Waiting for JavaScript to provide a buffer or to refuse.
+    /// The next request is larger than a pooled receive buffer. The connection waits until JavaScript either allocates a buffer
+    /// of `size` bytes for it, or refuses to.
     Oversize { oversize_id: u64, size: usize },
 }
 

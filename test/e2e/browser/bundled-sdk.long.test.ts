@@ -153,8 +153,10 @@ const lowLevelUses = {
 
 describe.for(Object.entries(lowLevelPages))('the %s page with the low-level entry point', ([, path]) => {
   test.for(Object.entries(lowLevelUses))("uses %s for the first time after the site's files are gone", async ([, code]) => {
-    const { run } = await openPage(path);
+    const { run, scripts } = await openPage(path);
     expect(await withoutSite(() => run(code))).toBe('v');
+    // Vite bundles both entry points into one script. Without a bundler, each is a script of its own.
+    expect(scripts).toHaveLength(path === lowLevelPages.bundled ? 1 : 2);
   });
 
   test("gets the main entry point's error classes", async () => {

@@ -17,12 +17,15 @@ function fullRing(start = 0n) {
   return { memory, writer, reader, bell, positions: positions as [bigint, bigint, bigint, bigint] };
 }
 
-it('a lease keeps the native owner from freeing memory until it is released', () => {
+it('a lease keeps the native owner from freeing memory until it is moved or released', () => {
   const { memory, reader, positions } = fullRing(2n ** 60n);
   const lease = new Lease(memory, 1, noDoorbell);
   expect(lease.acquire(positions[1])).toBe(true);
   reader.advanceFloor(reader.readPosition());
   expect(reader.head()).toBe(positions[1]);
+  lease.moveTo(positions[2]);
+  reader.advanceFloor(reader.readPosition());
+  expect(reader.head()).toBe(positions[2]);
   lease.release();
   reader.advanceFloor(reader.readPosition());
   expect(reader.head()).toBe(positions[0] + BigInt(capacity));
@@ -66,6 +69,8 @@ it('misusing a lease throws', () => {
   const { memory, positions } = fullRing();
   expect(() => new Lease(memory, 2, noDoorbell)).toThrow('lease index is out of range');
   const lease = new Lease(memory, 0, noDoorbell);
+  expect(() => lease.moveTo(positions[0])).toThrow('only move forward');
   lease.acquire(positions[1]);
   expect(() => lease.acquire(positions[1])).toThrow('already held');
+  expect(() => lease.moveTo(positions[0])).toThrow('only move forward');
 });

@@ -35,7 +35,10 @@ export interface FeedMember {
   /** The offset at which its cursor has stopped. */
   readonly next: Offset;
   readonly selection: Selection | undefined;
-  /** The records that already existed when it subscribed. Empty unless the client has asked for only a sample of those. */
+  /**
+   * The offsets to which the client's `sampleMs` option applies. Say a reader with that option starts at offset 0 of a log that
+   * ends at 500: it gets a sample of 0 to 499, and every record from 500 on. Without the option, the range is empty.
+   */
   readonly history: { readonly from: Offset; readonly until: Offset };
   /** The request queue of the reader's client. */
   readonly stepQueue: StepQueue | undefined;

@@ -34,7 +34,7 @@ export class Lease {
    * they must be read by offset.
    */
   acquire(position: bigint): boolean {
-    if (this.#held !== layout.leaseNone) throw new Error('the lease is already held: release it first');
+    if (this.#held !== layout.leaseNone) throw new Error('the lease is already held: move or release it instead');
     Atomics.store(this.#views.positions, this.#word, position);
     if (Atomics.load(this.#views.positions, word.floor) > position) {
       this.#store(layout.leaseNone);
@@ -47,6 +47,13 @@ export class Lease {
   /** Bytes below this position may already be overwritten. It never decreases. */
   get floor(): bigint {
     return Atomics.load(this.#views.positions, word.floor);
+  }
+
+  /** Moves the lease forward, releasing everything below `position`. */
+  moveTo(position: bigint): void {
+    if (this.#held === layout.leaseNone || position < this.#held)
+      throw new Error('a lease must be held and can only move forward');
+    this.#store(position);
   }
 
   release(): void {

@@ -71,7 +71,7 @@ pub struct LatestOffsets {
     young_from: Offset,
     /// The bytes added to the young generation since `take_added_size`.
     added_size: usize,
-    /// The time of the last lookup.
+    /// When `get` was last called. `is_idle` is true once that is `IDLE_MS_MAX` ago.
     asked_ms: u64,
 }
 

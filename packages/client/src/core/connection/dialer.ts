@@ -49,7 +49,7 @@ export interface ConnectionRuntime {
   readonly isInProcess?: boolean;
 }
 
-/** The result of a search: an open WebSocket on which a node has sent Welcome. */
+/** An open WebSocket to a node that has accepted the client's login, by answering its Hello message with Welcome. */
 export interface Link {
   readonly url: string;
   readonly transport: Transport;
