@@ -11,14 +11,13 @@ const variants: Readonly<Record<string, Variant>> = {
   buffered: { label: 'Millrace, not synced' },
   synced: { label: 'Millrace, synced' },
   other: { label: 'the other build', isPeer: true },
-  bare: { label: 'bare uWebSockets.js', isPeer: true },
+  bare: { label: 'a bare node:http server', isPeer: true },
   kafka: { label: 'Apache Kafka', isPeer: true },
   kcat: { label: 'kcat and Apache Kafka', isPeer: true },
   nats: { label: 'NATS', isPeer: true },
   centrifugo: { label: 'Centrifugo', isPeer: true },
   jetstream: { label: 'NATS JetStream', isPeer: true },
   redis: { label: 'Redis', isPeer: true },
-  uws: { label: 'uWebSockets.js', isPeer: true },
 };
 
 export const peers = Object.keys(variants).filter((name) => variants[name]?.isPeer);

@@ -55,17 +55,6 @@ export function millraceWire(options: LoadOptions): LoadSpec {
   };
 }
 
-export function uwsWire(options: LoadOptions): LoadSpec {
-  const { recordSize } = options;
-  return {
-    args: [
-      ...connectionArgs(options, 'raw'),
-      ...handshakeArgs(options, 'subscriber', [new Uint8Array(1)], 1),
-      ...publicationArgs(options, new Uint8Array(recordSize), 0),
-    ],
-  };
-}
-
 const text = (line: string) => new TextEncoder().encode(line);
 
 export function natsWire(options: LoadOptions): LoadSpec {

@@ -11,7 +11,7 @@ export interface PubSubPeer {
   wire(options: LoadOptions): LoadSpec;
 }
 
-/** Servers that push to live subscribers and store nothing, like bare uWebSockets.js. They may be unavailable on a machine. */
+/** Servers that push to live subscribers and store nothing. They may be unavailable on a machine. */
 export const pubSubPeers: readonly PubSubPeer[] = [
   // NATS uses its native protocol, which is cheaper for it than WebSocket.
   { name: 'nats', start: startNats, wire: natsWire },

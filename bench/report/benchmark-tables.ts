@@ -45,16 +45,13 @@ export const tables: readonly Table[] = [
   produce,
   consume,
   {
-    title: 'WebSocket fan-out, against NATS core, Centrifugo and bare uWebSockets.js',
+    title: 'WebSocket fan-out, against NATS core and Centrifugo',
     description: 'One publisher sends 100 B records to many subscribers. CPU is in seconds per million deliveries.',
     columns: {
-      ...{
-        'CPU ratio to uWebSockets.js': 'cpu_ratio',
-        'CPU ratio to NATS core': 'nats_cpu_ratio',
-        'Millrace CPU': 'ours_cpu_per_million',
-        'uWebSockets.js CPU': 'bare_cpu_per_million',
-      },
-      ...{ 'NATS core CPU': 'nats_cpu_per_million', 'Centrifugo CPU': 'centrifugo_cpu_per_million' },
+      'CPU ratio to NATS core': 'nats_cpu_ratio',
+      'Millrace CPU': 'ours_cpu_per_million',
+      'NATS core CPU': 'nats_cpu_per_million',
+      'Centrifugo CPU': 'centrifugo_cpu_per_million',
     },
     rows: {
       'fan-out/1000 at 50': '1000 subscribers, 50 records/s',

@@ -13,10 +13,10 @@ import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContex
 import { interleave, perRun } from '../harness/statistics.js';
 import { produceDurably, startToAck } from '../load/first-ack.js';
 import { secondsToAck } from '../load/kafka/first-ack.js';
+import { startBareServer } from '../peers/bare.js';
 import { startKafka } from '../peers/kafka.js';
 import { startNats, storeOne } from '../peers/nats.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
-import { startUws } from '../peers/uws.js';
 
 const idleMs = 1000;
 const recordsCount = 50_000;
@@ -104,7 +104,7 @@ async function prepareNats(context: ScenarioContext): Promise<Peer<Variant['star
 async function prepareBare(): Promise<Peer<Variant['start']>> {
   const start = async () => {
     const startTime = performance.now();
-    const server = await startUws();
+    const server = await startBareServer();
     await (await fetch(`http://127.0.0.1:${server.port}/`)).text();
     return { server, ackSeconds: (performance.now() - startTime) / 1000 };
   };
@@ -141,7 +141,7 @@ for (const [prefix, prepare] of starts) {
 await interleave(variants, runCountOf(context, 5), runOnce);
 printMeasurement('cold-start', context.case, {
   ack: guarantees.fsync,
-  peer: 'Apache Kafka and NATS JetStream, also synced; uWebSockets.js on Node, first HTTP response',
+  peer: 'Apache Kafka and NATS JetStream, also synced; a bare node:http server, first HTTP response',
   runs: variants[0]?.runs.length ?? 0,
   ...Object.assign({}, ...variants.map(numbersOf)),
   ...(unavailable.length === 0 ? {} : { unavailable: unavailable.join('; ') }),

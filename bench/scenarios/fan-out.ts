@@ -9,10 +9,9 @@ import { copiedAt, createTopic, guarantees, metricOf, startMillrace } from '../h
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { LoadGenerator, type LoadRun, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
-import { millraceWire, uwsWire } from '../load/wires.js';
+import { millraceWire } from '../load/wires.js';
 import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
 import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/pub-sub.js';
-import { startUws } from '../peers/uws.js';
 
 const recordSize = 100;
 const topic = 'fan-out';
@@ -20,7 +19,7 @@ const topic = 'fan-out';
 /** A server with its subscribers and its runs so far. */
 interface Variant {
   /** The prefix of its metric names. */
-  readonly name: 'ours' | 'bare' | PubSubPeer['name'];
+  readonly name: 'ours' | PubSubPeer['name'];
   readonly pid: number;
   readonly load: LoadGenerator;
   readonly runs: MeteredRun[];
@@ -44,13 +43,6 @@ async function startNode({ directory, native }: ScenarioContext, subscribers: nu
     return { copies_per_published_byte: (await copiedAt(node, 'frame')) / published };
   };
   return { name: 'ours', pid: node.pid, load, runs: [], copies, end: () => load.end().then(() => node.end()) };
-}
-
-async function startBare({ directory, native }: ScenarioContext, subscribers: number): Promise<Variant> {
-  const server = await startUws();
-  const wire = uwsWire({ directory: join(directory, 'bare'), port: server.port, subscribers, topic, recordSize });
-  const load = await LoadGenerator.start(native, wire.args);
-  return { name: 'bare', pid: server.pid, load, runs: [], end: () => load.end().then(() => server.end()) };
 }
 
 async function startPubSubPeer(
@@ -80,10 +72,10 @@ function numbersOf({ name, runs }: Variant): Numbers {
 
 const context = parseScenarioContext();
 const [subscribers, rate] = [1000, 50];
-const [ours, other] = [await startNode(context, subscribers), await startBare(context, subscribers)];
+const ours = await startNode(context, subscribers);
 const optionalPeers: Peer<Variant>[] = [];
 for (const pubSubPeer of pubSubPeers) optionalPeers.push(await startPubSubPeer(context, subscribers, pubSubPeer));
-const variants = [ours, other, ...optionalPeers.filter(isAvailable).map(({ value }) => value)];
+const variants = [ours, ...optionalPeers.filter(isAvailable).map(({ value }) => value)];
 for (const { load } of variants) await load.deliver(25, 2);
 await interleave(variants, runCountOf(context), async ({ pid, load, runs }) => {
   runs.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
@@ -98,11 +90,10 @@ for (const { name, pid, load } of variants)
 const copies = await ours.copies?.();
 printMeasurement(context.scenario, context.case, {
   ack: guarantees.buffered,
-  peer: `uWebSockets.js publish, ${pubSubPeersDescription}: no log, at-most-once delivery`,
+  peer: `${pubSubPeersDescription}: no log, at-most-once delivery`,
   rate_per_s: rate,
   runs: ours.runs.length,
   ...Object.assign({}, ...variants.map(numbersOf), ...calls),
-  cpu_ratio: ratiosPerRun(ours.runs, other.runs, server),
   ...(nats && { nats_cpu_ratio: ratiosPerRun(ours.runs, nats.runs, server) }),
   ...copies,
   client_send_delay_ms: Math.max(...all.map(({ send_delay_ms }) => send_delay_ms)),

@@ -8,7 +8,7 @@ import { createTopic, guarantees, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { connections, type HttpRequest, type HttpRun, runHttpLoad } from '../load/http.js';
-import { startUws } from '../peers/uws.js';
+import { startBareServer } from '../peers/bare.js';
 
 const topic = 'asked';
 const records = `/api/v1/topics/${topic}/records`;
@@ -36,9 +36,9 @@ async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise
   const seconds = context.isQuick ? 1 : 5;
   const node = await startMillrace(join(context.directory, 'data'));
   await createTopic(node, topic, 'buffered');
-  const uws = await startUws();
+  const bareServer = await startBareServer();
   const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, runs: [] };
-  const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, runs: [] };
+  const bare: Variant = { name: 'bare', pid: bareServer.pid, port: bareServer.port, endpoint: { path: '/' }, runs: [] };
   // Produce first, so that there are records to read.
   await runHttpLoad(ours.pid, ours.port, produced, 1);
   await interleave([ours, bare], runCountOf(context) + 1, async (variant) => {
@@ -55,13 +55,13 @@ async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise
   }));
   printMeasurement('http-endpoints', context.case, {
     ...(endpoint === produced ? { ack: guarantees.buffered } : {}),
-    peer: 'uWebSockets.js, a five-byte response',
+    peer: 'node:http, a five-byte response',
     runs: ours.runs.length,
     connections,
     ...Object.assign({}, ...numbers),
     rate_ratio: ratiosPerRun(ours.runs, bare.runs, ({ perSecond }) => perSecond),
   });
-  await Promise.all([node.end(), uws.end()]);
+  await Promise.all([node.end(), bareServer.end()]);
 }
 
 const context = parseScenarioContext();

@@ -3,7 +3,6 @@ import { atMost, cases, hold, type Remark, remark, type Scenario, systemCalls } 
 /** The remarks of the fan-out scenario: latency, losses and cost for Millrace and its peers. */
 const delivery: readonly Remark[] = [
   remark('ours_p99_ms', 'ms p99'),
-  remark('bare_p99_ms', 'uWebSockets.js'),
   remark('nats_p99_ms', 'NATS core'),
   remark('centrifugo_p99_ms', 'Centrifugo'),
   remark('ours_missing', 'deliveries missing'),
@@ -12,7 +11,6 @@ const delivery: readonly Remark[] = [
   remark('copies_per_published_byte', 'copies per published byte by Millrace'),
   remark('client_send_delay_ms', 'ms maximum client send delay'),
   systemCalls('ours', 'ours', 'delivery'),
-  systemCalls('bare', 'uWebSockets.js', 'delivery'),
   systemCalls('nats', 'NATS core', 'delivery'),
   systemCalls('centrifugo', 'Centrifugo', 'delivery'),
 ];
@@ -29,11 +27,11 @@ export const nodeScenarios: readonly Scenario[] = [
     remarks: [
       remark('first_ack_max_s', 's to the first ack at worst'),
       remark('nats_first_ack_s', 'NATS JetStream'),
-      remark('bare_first_ack_s', 'uWebSockets.js'),
+      remark('bare_first_ack_s', 'bare node:http'),
       remark('ready_s', 's to ready'),
       remark('kafka_ready_s', 'Kafka'),
       remark('nats_ready_s', 'NATS'),
-      remark('bare_ready_s', 'uWebSockets.js'),
+      remark('bare_ready_s', 'bare node:http'),
       remark('resident_mib', 'MiB idle'),
     ],
     // Allows for downloading and building the peers on first use.
@@ -76,7 +74,7 @@ export const nodeScenarios: readonly Scenario[] = [
     cases: cases('1000 at 50'),
     coresAwake: ['none'],
     headline: { ours: 'ours_cpu_per_million', peer: 'nats_cpu_per_million', unit: 'CPU-s per million' },
-    goals: [atMost('ours_missing', 0), atMost('bare_missing', 0)],
+    goals: [atMost('ours_missing', 0)],
     remarks: delivery,
     // Allows for building the peers on first use.
     secondsMax: 900,

@@ -56,28 +56,18 @@ impl Connection {
     ///
     /// # Errors
     /// Returns a message if the connection closed or the server sent something that aborts the measurement.
-    pub fn receive(
-        &mut self,
-        scratch: &mut Vec<u8>,
-        record_size: usize,
-        on_incoming: &mut impl FnMut(Incoming),
-    ) -> Result<(), String> {
+    pub fn receive(&mut self, scratch: &mut Vec<u8>, on_incoming: &mut impl FnMut(Incoming)) -> Result<(), String> {
         let count = self.socket.receive(scratch)?;
         let input = &scratch[..count];
         let mut at = 0;
-        while let Some(used) = self.parse_next(&input[at..], record_size, on_incoming)? {
+        while let Some(used) = self.parse_next(&input[at..], on_incoming)? {
             at += used;
         }
         self.socket.keep_partial(&input[at..]);
         Ok(())
     }
 
-    fn parse_next(
-        &mut self,
-        input: &[u8],
-        record_size: usize,
-        on_incoming: &mut impl FnMut(Incoming),
-    ) -> Result<Option<usize>, String> {
+    fn parse_next(&mut self, input: &[u8], on_incoming: &mut impl FnMut(Incoming)) -> Result<Option<usize>, String> {
         if !self.is_upgraded {
             let size = websocket::upgraded(input)?;
             self.is_upgraded = size.is_some();
@@ -86,29 +76,22 @@ impl Connection {
         match self.protocol {
             Protocol::Nats => self.parse_nats(input, on_incoming),
             Protocol::CentrifugoApi => Ok(self.complete_response(centrifugo::split_response(input)?, on_incoming)),
-            Protocol::Raw | Protocol::Millrace | Protocol::Centrifugo => self.parse_frame(input, record_size, on_incoming),
+            Protocol::Millrace | Protocol::Centrifugo => self.parse_frame(input, on_incoming),
         }
     }
 
-    fn parse_frame(
-        &mut self,
-        input: &[u8],
-        record_size: usize,
-        on_incoming: &mut impl FnMut(Incoming),
-    ) -> Result<Option<usize>, String> {
+    fn parse_frame(&mut self, input: &[u8], on_incoming: &mut impl FnMut(Incoming)) -> Result<Option<usize>, String> {
         let Some((frame, used)) = websocket::split(input)? else { return Ok(None) };
         match frame {
             websocket::Frame::Message(message) if self.protocol == Protocol::Millrace => {
                 self.parse_millrace(message, on_incoming)?
             }
-            websocket::Frame::Message(message) if self.protocol == Protocol::Centrifugo => {
+            websocket::Frame::Message(message) => {
                 centrifugo::read(message, |reply| match reply {
                     centrifugo::Reply::Record(record) => on_incoming(Incoming::Records(record)),
                     centrifugo::Reply::Response => self.count_response(on_incoming),
                 })?;
             }
-            websocket::Frame::Message(record) if record.len() == record_size => on_incoming(Incoming::Records(record)),
-            websocket::Frame::Message(_) => self.count_response(on_incoming),
             websocket::Frame::Ping(payload) => {
                 let mut head = Vec::new();
                 put_header(PONG, payload.len(), &mut head);
@@ -157,5 +140,5 @@ impl Connection {
 }
 
 fn is_websocket(protocol: Protocol) -> bool {
-    matches!(protocol, Protocol::Raw | Protocol::Millrace | Protocol::Centrifugo)
+    matches!(protocol, Protocol::Millrace | Protocol::Centrifugo)
 }

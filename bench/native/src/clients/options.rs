@@ -4,8 +4,6 @@ use std::fs;
 /// The wire protocol that carries the records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {
-    /// WebSocket with one record per message, for bare uWebSockets.js.
-    Raw,
     Millrace,
     Nats,
     Centrifugo,
@@ -33,7 +31,7 @@ pub struct Options {
     pub publishers: usize,
     /// Credit is returned after this many bytes of batches have been read.
     pub credit_size: u64,
-    /// For protocols with one record per message: a message of any other size is a response.
+    /// The size of each record, for the protocols that have no batches.
     pub record_size: usize,
     pub subscriber: Handshake,
     pub publisher: Handshake,
@@ -54,7 +52,7 @@ impl Options {
     pub fn parse(args: &[String]) -> Result<Self, String> {
         let mut options = Self {
             port: 0,
-            protocol: Protocol::Raw,
+            protocol: Protocol::Millrace,
             path: "/".to_owned(),
             subprotocol: None,
             subscribers: 0,
@@ -107,11 +105,10 @@ fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
 
 fn protocol(name: &str) -> Result<Protocol, String> {
     match name {
-        "raw" => Ok(Protocol::Raw),
         "millrace" => Ok(Protocol::Millrace),
         "nats" => Ok(Protocol::Nats),
         "centrifugo" => Ok(Protocol::Centrifugo),
-        _ => Err(format!("unknown protocol {name}: expected raw, millrace, nats or centrifugo")),
+        _ => Err(format!("unknown protocol {name}: expected millrace, nats or centrifugo")),
     }
 }
 

@@ -139,7 +139,7 @@ impl ClientPool {
             let connection = &mut self.connections[*token];
             connection.socket.flush()?;
             let now = Instant::now();
-            connection.receive(&mut self.scratch, self.layout.size, &mut |incoming| on_incoming(now, incoming))?;
+            connection.receive(&mut self.scratch, &mut |incoming| on_incoming(now, incoming))?;
             if connection.consumed >= self.credit_size {
                 let message = credit(connection.consumed);
                 connection.consumed = 0;

@@ -52,7 +52,7 @@ impl Publication {
         let size = self.bytes.len();
         match protocol {
             Protocol::Nats | Protocol::CentrifugoApi => {}
-            Protocol::Raw | Protocol::Centrifugo => put_header(BINARY, size, output),
+            Protocol::Centrifugo => put_header(BINARY, size, output),
             Protocol::Millrace => {
                 let mut field = Vec::with_capacity(6);
                 put_request_id(request_id, &mut field);

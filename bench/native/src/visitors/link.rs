@@ -109,10 +109,10 @@ impl Link {
 
     /// Reads from the socket once. `next_event` then returns what has arrived.
     pub fn receive(&mut self) {
-        if let Err(error) = self.decrypt() {
-            if error.kind() != ErrorKind::WouldBlock {
-                self.failure.get_or_insert(error.to_string());
-            }
+        if let Err(error) = self.decrypt()
+            && error.kind() != ErrorKind::WouldBlock
+        {
+            self.failure.get_or_insert(error.to_string());
         }
     }
 
