@@ -2,8 +2,9 @@ import { concatBytes } from '@millrace/common/bytes';
 import { ok, type Result } from '@millrace/common/result';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { decodeServerMessage } from '@millrace/protocol/proto/messages';
-import { type ByteString, hasKey, parseFilter } from '@millrace/protocol/record-filter';
+import { type ByteString, byteString, hasKey, parseFilter } from '@millrace/protocol/record-filter';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import { expect } from 'vitest';
 import { Routing } from '../../../ts/gateway/partitions/routing.js';
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
@@ -14,7 +15,6 @@ import type { Frame } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, type PushQuota, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
-import { ScannedRecord } from '../../../ts/gateway/subscriptions/scanner.js';
 import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tables, type TablesPorts } from '../../../ts/gateway/tables/tables.js';
@@ -343,12 +343,12 @@ export class FilterHarness {
         BatchHeader,
         (SparseRecord & { key: ByteString | null })[],
       ];
-      for (const each = new ScannedRecord(header, recordsOf(bytes, header)); !header.isControl && each.next();)
+      for (const each = new RecordScan(header, recordsOf(bytes, header), 'validated'); !header.isControl && each.next();)
         records.push({
           offset: each.offset as Offset,
           timestamp: each.timestamp,
-          key: each.key,
-          body: each.slice(each.bodyFrom, each.recordEnd),
+          key: each.keyEnd === absent ? null : byteString(each.bytes.subarray(each.keyFrom, each.keyEnd)),
+          body: byteString(each.bytes.subarray(each.bodyFrom, each.recordEnd)),
         });
       return records;
     });

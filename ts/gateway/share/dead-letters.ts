@@ -12,6 +12,7 @@ import type { Offset } from '@millrace/protocol/offset';
 import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/build';
 import { layout } from '@millrace/protocol/records/header';
 import { type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
+import type { RecordScan } from '@millrace/protocol/records/scan';
 import { authorHeaderNames } from '@millrace/protocol/security/author';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
@@ -21,7 +22,7 @@ import type { ClusterView, PartitionDescription, SystemClock, TopicRoute } from 
 import type { Produce, ProduceResult } from '../operations/produce.js';
 import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import { SerialTasks } from '../requests/serial-tasks.js';
-import { bytesPerCost, type ScannedRecord, type Scanner } from '../subscriptions/scanner.js';
+import { bytesPerCost, type Scanner } from '../subscriptions/scanner.js';
 import { runSteps, type StepQueue, type Steps, waitFor, waitForRelease } from '../subscriptions/steps.js';
 import type { QueueEvents } from './queue-events.js';
 import type { ArchivingRange } from './window.js';
@@ -180,7 +181,7 @@ export class DeadLetterWriter {
   /** Fills the batch from the log. A record that can never be read again gets a dead letter without its key and value. */
   *#copyRecords(source: RoutedPartition, letters: DeadLetterBatch): Steps<Failure | undefined> {
     const { scanner } = this.#ports;
-    const visit = (record: ScannedRecord) => {
+    const visit = (record: RecordScan) => {
       letters.addHeadersOnly(record.offset, compacted);
       if (letters.nextOffset === undefined) return 'stop';
       if (letters.nextOffset !== record.offset) return 0;
@@ -203,8 +204,8 @@ export class DeadLetterWriter {
         if (read.value.bounds.highWatermark <= from) return { error: 'offset-not-available' };
         letters.addHeadersOnly(from + 1, compacted);
       } else {
-        const scanned = yield* scanner.scan(read.value.chunk, { from, visit, pause });
-        if (scanned.ok) letters.addHeadersOnly(scanned.value.next, compacted);
+        const scanned = yield* scanner.scan(read.value.chunk, { from, visit });
+        if (scanned.ok) letters.addHeadersOnly(scanned.value, compacted);
         // A batch is damaged. If the scan added no dead letter, the record at `from` is unreadable and gets one without its
         // contents. Otherwise the damage may lie beyond the next record, so the loop reads again from there.
         else if (letters.nextOffset === from) letters.addHeadersOnly(from + 1, scanned.error.message ?? scanned.error.error);
@@ -222,10 +223,6 @@ const headerPrefix = '__dlq.errors.';
 
 const authorHeaders = Object.values(authorHeaderNames).map((name) => Buffer.from(name));
 const namesAuthor = ({ name }: RecordHeader) => authorHeaders.some((each) => each.equals(name));
-
-function* pause(): Steps {
-  yield;
-}
 
 /** Kafka's texts for the header `__dlq.errors.message`. */
 const causeMessages: Readonly<Record<ArchiveCause, string>> = {

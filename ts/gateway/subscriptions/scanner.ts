@@ -12,9 +12,8 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import type { ByteString } from '@millrace/protocol/record-filter';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
-import { absent, RecordScan } from '@millrace/protocol/records/scan';
+import { RecordScan } from '@millrace/protocol/records/scan';
 import type { Batches, Decompressed, KeyRead, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
 import type { CompactionBounds, ReadBounds } from '../../model/read-bounds.js';
 import type { NativeScan } from '../../native/cursors.js';
@@ -62,16 +61,7 @@ export interface ScanSource {
 export interface ScanOptions {
   readonly from: Offset;
   /** Returns the estimated cost of the visit, in units of about 100 ns, or `stop` to end the scan before the record. */
-  visit(record: ScannedRecord): number | 'stop';
-  /** Runs between records, every few hundred of them. */
-  pause?(): Steps;
-}
-
-export interface Scanned {
-  /** The offset of the first record that was not visited. */
-  readonly next: Offset;
-  /** Bytes of records that were decoded. */
-  readonly size: number;
+  visit(record: RecordScan): number | 'stop';
 }
 
 /** The cost after which a scan offers to give up the thread. */
@@ -91,24 +81,6 @@ const readSize = 256 << 10;
 const chunksSizeMax = 8 << 20;
 const tooManyBytes = 'it decompresses to too many bytes';
 const noBytes = new Uint8Array(0);
-
-/** A `RecordScan` that can also return parts of its current record as strings. */
-export class ScannedRecord extends RecordScan {
-  readonly #buffer: Buffer;
-
-  constructor(header: BatchHeader, records: Uint8Array) {
-    super(header, records, 'validated');
-    this.#buffer = Buffer.from(records.buffer, records.byteOffset, records.length);
-  }
-
-  get key(): ByteString | null {
-    return this.keyEnd === absent ? null : this.slice(this.keyFrom, this.keyEnd);
-  }
-
-  slice(from: number, end: number): ByteString {
-    return this.#buffer.toString('latin1', from, end) as ByteString;
-  }
-}
 
 /** Reads and decodes batches for one gateway thread, in short steps and within bounded memory. */
 export class Scanner {
@@ -246,11 +218,14 @@ export class Scanner {
     }
   }
 
-  /** Visits the records of the chunk in JavaScript, apart from transaction markers, and releases it. */
-  *scan(chunk: Chunk, options: ScanOptions): Steps<Result<Scanned, Failure>> {
+  /**
+   * Visits the records of the chunk in JavaScript, apart from transaction markers, and releases it. Returns the offset of the
+   * first record that was not visited.
+   */
+  *scan(chunk: Chunk, options: ScanOptions): Steps<Result<Offset, Failure>> {
     const { bytes } = chunk;
     const { from } = options;
-    const progress = { cost: 0, size: 0, stoppedAt: undefined as Offset | undefined };
+    const progress: Progress = { cost: 0, stoppedAt: undefined };
     let next = from;
     try {
       for (let at = 0; at < bytes.length;) {
@@ -265,7 +240,7 @@ export class Scanner {
         next = progress.stoppedAt ?? ((header.lastOffset + 1) as Offset);
         if (progress.stoppedAt !== undefined) break;
       }
-      return ok({ next, size: progress.size });
+      return ok(next);
     } finally {
       chunk.release();
     }
@@ -285,12 +260,11 @@ export class Scanner {
     try {
       if (!records.ok) return records.error.message;
       if (records.value === undefined) return tooManyBytes;
-      progress.size += records.value.length;
       progress.cost += 8 + (records.value.length * (header.compression === 'none' ? 1 : 8)) / bytesPerCost;
-      if (progress.cost >= stepCost) yield* pause(options, progress);
+      if (progress.cost >= stepCost) yield* pause(progress);
       if (!hasRecords) return undefined;
-      const record = new ScannedRecord(header, records.value);
-      while (visitSome(record, options, progress)) yield* pause(options, progress);
+      const record = new RecordScan(header, records.value, 'validated');
+      while (visitSome(record, options, progress)) yield* pause(progress);
       return record.problem && `its records are invalid (${record.problem})`;
     } finally {
       release?.();
@@ -320,12 +294,11 @@ export class Scanner {
 interface Progress {
   /** The work done since the scan last yielded, in the units of `stepCost`. */
   cost: number;
-  size: number;
   stoppedAt: Offset | undefined;
 }
 
 /** Returns true if it stopped only for a pause. It is not a generator, because V8 optimizes loops in those poorly. */
-function visitSome(record: ScannedRecord, { from, visit }: ScanOptions, progress: Progress): boolean {
+function visitSome(record: RecordScan, { from, visit }: ScanOptions, progress: Progress): boolean {
   while (record.next()) {
     const cost = record.offset < from ? 0 : visit(record);
     if (cost === 'stop') {
@@ -338,9 +311,8 @@ function visitSome(record: ScannedRecord, { from, visit }: ScanOptions, progress
   return false;
 }
 
-function* pause(options: ScanOptions, progress: Progress): Steps {
+function* pause(progress: Progress): Steps {
   progress.cost = 0;
-  if (options.pause !== undefined) yield* options.pause();
   yield;
 }
 
