@@ -161,16 +161,8 @@ export class Subscription implements OpenSubscription, ReaderOwner, Deadline {
     this.#excluded = request.excluded;
   }
 
-  get topicId(): TopicId {
-    return this.#topicId;
-  }
-
   get flow(): Flow {
     return this.#owner.flow;
-  }
-
-  get readers(): readonly Reader[] {
-    return this.#readers;
   }
 
   get partitions(): readonly { readonly partition: number }[] {

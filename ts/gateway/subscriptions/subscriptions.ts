@@ -181,36 +181,7 @@ export class Subscriptions implements SubscriptionsPorts {
     }
   }
 
-  /**
-   * Starts a subscription, and charges its memory to the client. `onCreated` is called before `done`, unless it is rejected at
-   * once.
-   */
-  subscribe(
-    request: SubscribeRequest,
-    owner: SubscriptionOwner,
-    onCreated: (subscription: Subscription) => void,
-    done: (result: Result<Subscribed, Failure>) => void,
-  ): void {
-    const topic = this.leaders.routing.topic(request.topic);
-    if (topic === undefined) {
-      done(failed({ error: 'unknown-topic' }));
-      return;
-    }
-    const partitionsCount = partitionsToRead(request, topic).length;
-    const extraSize = request.selection === undefined ? 0 : filterSize(request.selection.filter) + partitionsCount * audienceSize;
-    const reserved = runningQueue()?.reserveSubscribed(partitionsCount, extraSize);
-    if (reserved?.ok === false) {
-      done(reserved);
-      return;
-    }
-    const subscription = new Subscription(request, topic, owner);
-    subscription.release = reserved?.value;
-    onCreated(subscription);
-    this.#add(subscription);
-    subscription.open(request, topic, done);
-  }
-
-  #add(subscription: Subscription): void {
+  add(subscription: Subscription): void {
     this.#byTopic.getOrInsertComputed(subscription.name, () => new Set()).add(subscription);
     this.#count += 1;
   }
@@ -284,14 +255,25 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   }
 
   onSubscriptionClosed(subscription: OpenSubscription): void {
-    this.#forget(subscription);
+    this.#subscriptions = this.#subscriptions.filter((each) => each !== subscription);
+    if (subscription instanceof Subscription) this.#all.remove(subscription);
   }
 
+  /** Starts a subscription, and charges its memory to the client. */
   subscribe(request: SubscribeRequest, done: (result: Result<Subscribed, Failure>) => void): void {
     const topic = this.routing.topic(request.topic);
-    const rejection = topic && (this.checkId(request.id) ?? this.#validate(request, partitionsToRead(request, topic).length));
-    if (rejection === undefined) this.#all.subscribe(request, this, (subscription) => this.add(subscription), done);
-    else done(failed(rejection));
+    if (topic === undefined) return void done(failed({ error: 'unknown-topic' }));
+    const partitionsCount = partitionsToRead(request, topic).length;
+    const rejection = this.checkId(request.id) ?? this.#validate(request, partitionsCount);
+    if (rejection !== undefined) return void done(failed(rejection));
+    const extraSize = request.selection === undefined ? 0 : filterSize(request.selection.filter) + partitionsCount * audienceSize;
+    const reserved = runningQueue()?.reserveSubscribed(partitionsCount, extraSize);
+    if (reserved?.ok === false) return void done(reserved);
+    const subscription = new Subscription(request, topic, this);
+    subscription.release = reserved?.value;
+    this.add(subscription);
+    this.#all.add(subscription);
+    subscription.open(request, topic, done);
   }
 
   /** Its id must have passed `checkId`. */
@@ -316,16 +298,12 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
     this.#outlet?.onSent();
   }
 
-  nameOf(id: number): string | undefined {
-    return this.find(id)?.name;
-  }
-
   /** Returns false if there is no subscription with this id. */
   unsubscribe(id: number): boolean {
     const subscription = this.find(id);
     if (subscription === undefined) return this.#reserved?.delete(id) ?? false;
     subscription.close();
-    this.#forget(subscription);
+    this.onSubscriptionClosed(subscription);
     return true;
   }
 
@@ -365,7 +343,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   close(): void {
     for (const subscription of this.#subscriptions) {
       subscription.close();
-      this.#forget(subscription);
+      this.onSubscriptionClosed(subscription);
     }
     this.#reserved = undefined;
     this.#outlet?.close();
@@ -374,11 +352,6 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
 
   find(id: number): OpenSubscription | undefined {
     return this.#subscriptions.find((each) => each.id === id);
-  }
-
-  #forget(subscription: OpenSubscription): void {
-    this.#subscriptions = this.#subscriptions.filter((each) => each !== subscription);
-    if (subscription instanceof Subscription) this.#all.remove(subscription);
   }
 
   /** Returns why the connection cannot have another subscription or table with this id. */

@@ -630,7 +630,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   onEvent(event: SubscriberEvent): void {
-    const [{ partition, detail }, topic] = [event, this.subscriptions.nameOf(event.subscriptionId) ?? ''];
+    const [{ partition, detail }, topic] = [event, this.subscriptions.find(event.subscriptionId)?.name ?? ''];
     const { name: client, visitor } = this.identity.caller.principal;
     // `onUnread` tells the operator that records were deleted unread. A visitor could fake that with an old offset.
     if (detail.kind === 'offset-out-of-range' && !visitor)
