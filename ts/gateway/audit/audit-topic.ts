@@ -3,9 +3,8 @@ import { auditTopic } from '@millrace/protocol/internal-topics';
 import { batchOf } from '@millrace/protocol/records/build';
 import { InternalTopic } from '../operations/internal-topic.js';
 import type { Operations } from '../operations/operations.js';
+import { forwardedWrite } from '../operations/produce.js';
 import type { AuditWriterPorts } from './audit-writer.js';
-
-const request = { acks: 'all', timeoutMs: 30_000, minDurability: undefined, createsTopics: false, forwards: true } as const;
 
 /** Returns a function that appends to the audit topic on whichever node leads the partition, and first creates the topic. */
 export function auditAppender(ports: Pick<Operations, 'routing' | 'commands' | 'produce' | 'clock'>): AuditWriterPorts['append'] {
@@ -18,7 +17,7 @@ export function auditAppender(ports: Pick<Operations, 'routing' | 'commands' | '
     const timestamp = Math.floor(clock.wallMs());
     const batch = batchOf(records.map((value) => ({ timestamp, key: null, value })));
     return new Promise((resolve) =>
-      produce.start({ ...request, isFromNode: true, entries: [{ topic: auditTopic, partition, batch }] }, ([result]) =>
+      produce.start({ ...forwardedWrite, isFromNode: true, entries: [{ topic: auditTopic, partition, batch }] }, ([result]) =>
         resolve(result?.ok === false ? retriable(result.error) : undefined),
       ),
     );

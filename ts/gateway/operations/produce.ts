@@ -104,6 +104,15 @@ export interface ProduceRequest {
   readonly entries: readonly ProduceEntry[];
 }
 
+/** The usual options of a write to an existing topic, on whichever node leads the partition. */
+export const forwardedWrite = {
+  acks: 'all',
+  timeoutMs: 30_000,
+  minDurability: undefined,
+  createsTopics: false,
+  forwards: true,
+} as const;
+
 /** A value of `undefined` means that the batch was accepted with acks=none, so nothing more is known. */
 export type ProduceResult = Result<StoredBatch | undefined, Failure>;
 

@@ -19,7 +19,7 @@ import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { ArchiveCause } from '../../model/groups/share-requests.js';
 import type { ClusterView, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
-import type { Produce, ProduceResult } from '../operations/produce.js';
+import { forwardedWrite, type Produce, type ProduceResult } from '../operations/produce.js';
 import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import { SerialTasks } from '../requests/serial-tasks.js';
 import { bytesPerCost, type Scanner } from '../subscriptions/scanner.js';
@@ -72,13 +72,6 @@ const writesMax = 8;
 const batchSizeTarget = 512 << 10;
 /** Limits on reading the source partition for one batch of dead letters: bytes per read, and the number of reads. */
 const reads = { sizeMax: 64 << 10, countMax: 64 };
-const produceRequest = {
-  acks: 'all',
-  timeoutMs: 30_000,
-  minDurability: undefined,
-  createsTopics: false,
-  forwards: true,
-} as const;
 
 /**
  * Writes the dead letters of one thread's share partitions. It produces like a WebSocket client's gateway, so the dead-letter
@@ -165,7 +158,7 @@ export class DeadLetterWriter {
       if (!config.deadLettersCopyRecords) while (letters.nextOffset !== undefined) yield letters.add(null, null);
       const entry = { topic: topic.name, partition, batch: batchOf(letters.records) };
       const result = yield* waitFor<ProduceResult>((done) =>
-        produce.start({ ...produceRequest, entries: [entry] }, ([first]) => done(first as ProduceResult)),
+        produce.start({ ...forwardedWrite, entries: [entry] }, ([first]) => done(first as ProduceResult)),
       );
       if (result.ok) {
         if (letters.notCopied !== undefined)

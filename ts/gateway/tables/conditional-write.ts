@@ -38,7 +38,7 @@ import type { AppendCondition, StoredBatch, TopicRoute } from '../../model/ports
 import type { Access } from '../authorization/access.js';
 import { checkRecordKeys, visitorCheckOf } from '../authorization/visitor-writes.js';
 import type { Operations } from '../operations/operations.js';
-import type { ProduceResult } from '../operations/produce.js';
+import { forwardedWrite, type ProduceResult } from '../operations/produce.js';
 import type { KeyAnswer } from '../partitions/remote-calls.js';
 import type { RequestQueue } from '../requests/queue.js';
 import { runSteps, type Steps, waitFor, waitMs } from '../subscriptions/steps.js';
@@ -235,15 +235,7 @@ class ConditionalWrite {
     const headers = [{ name: Buffer.from(writeIdHeader), value: Buffer.from(writeId) }, ...(record.headers ?? [])];
     const entries = [{ topic: topic.name, partition, batch: batchOf([{ ...record, headers }]) }];
     const visitorCheck = visitorCheckOf(this.#operations, access, 'rest');
-    const request = {
-      acks: 'all',
-      timeoutMs,
-      minDurability,
-      createsTopics: false,
-      forwards: true,
-      entries,
-      visitorCheck,
-    } as const;
+    const request = { ...forwardedWrite, timeoutMs, minDurability, entries, visitorCheck };
     const result = yield* waitFor<ProduceResult>((done) =>
       this.#operations.produce.start({ ...request, keyCondition }, ([first]) => done(first as ProduceResult)),
     );

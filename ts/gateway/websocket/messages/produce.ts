@@ -14,7 +14,7 @@ import { transactionalIdProblem } from '../../../model/transactions.js';
 import type { Access } from '../../authorization/access.js';
 import { allocateProducerFor, visitorCheckOf } from '../../authorization/visitor-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
-import type { ProduceEntry } from '../../operations/produce.js';
+import { forwardedWrite, type ProduceEntry } from '../../operations/produce.js';
 import { invalidRequest, limitExceeded, type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const timeoutMsDefault = 30_000;
@@ -96,8 +96,6 @@ export const allocateProducer: MessageHandler<'allocateProducer'> = async (conte
   else context.fail(requestId, result.error);
 };
 
-const writeOptions = { acks: 'all', timeoutMs: 30_000, minDurability: undefined, createsTopics: false, forwards: true } as const;
-
 export const importBatches: MessageHandler<'importBatches'> = (context, requestId, body, { requester }) => {
   if (requester.principal.visitor !== undefined)
     return context.fail(requestId, {
@@ -109,7 +107,7 @@ export const importBatches: MessageHandler<'importBatches'> = (context, requestI
     return context.fail(requestId, invalidRequest('a topic id must be 16 bytes long'));
   const entries = [{ topic: body.topic, partition: body.partition, batch: body.batches }];
   const asImport = { expectedEnd: offset(body.expectedEndOffset), topicId };
-  context.operations.produce.start({ ...writeOptions, entries, asImport }, (results) => {
+  context.operations.produce.start({ ...forwardedWrite, entries, asImport }, (results) => {
     for (const result of results) {
       if (result.ok) context.respond(requestId, { importBatches: { endOffset: result.value?.next } });
       else context.fail(requestId, result.error);
