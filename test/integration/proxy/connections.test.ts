@@ -396,7 +396,7 @@ test('an exception while a call is sent fails only that call', async () => {
   const client = await Client.open(nodes.node(1).test.port);
   expect(await write(client, 'first')).toBe(0);
   const { send } = Channel.prototype;
-  const spy = vi.spyOn(Channel.prototype, 'send').mockImplementation(function (this: Channel, header, batches) {
+  const spy = vi.spyOn(Channel.prototype, 'send').mockImplementation(function (this: Channel<object>, header, batches) {
     if ('timestampMs' in header && header.timestampMs === 13) throw new TypeError('a bug');
     send.call(this, header, batches);
   });

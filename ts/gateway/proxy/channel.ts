@@ -47,7 +47,7 @@ const sizeFieldSize = 4;
 const noParts: readonly Uint8Array[] = [];
 
 /** One end of a proxy connection. Encodes and decodes its frames, and closes it if the other end falls silent. */
-export class Channel {
+export class Channel<Sent extends object> {
   readonly #socket: PeerSocket;
   readonly #stream: FrameStream;
   readonly #ports: ChannelPorts;
@@ -84,7 +84,7 @@ export class Channel {
   }
 
   /** The batches are copied before this returns. */
-  send(header: object, batches = noParts): void {
+  send(header: Sent, batches = noParts): void {
     if (this.#isClosed) return;
     const text = JSON.stringify(header);
     const headerSize = Buffer.byteLength(text);

@@ -50,7 +50,7 @@ export class LeaderConnection {
   readonly #shard: number;
   readonly #ports: LeaderConnectionPorts;
   #state: 'down' | 'connecting' | 'up' | 'closed' = 'down';
-  #channel: Channel | undefined;
+  #channel: Channel<ToLeader> | undefined;
   #redialAtMs = 0;
   #redialDelayMs = redialMs.min;
   #idleCount = 0;
@@ -153,7 +153,7 @@ export class LeaderConnection {
     this.#idleCount = this.port.isInUse ? 0 : this.#idleCount + 1;
     if (this.#idleCount * heartbeatMs >= idleMsMax) this.#channel?.close('the connection is idle');
     else if (this.#idleCount > 1 && this.#state === 'up' && this.#channel?.isSilent === false) {
-      this.#channel.send({ kind: 'idle' } satisfies ToLeader);
+      this.#channel.send({ kind: 'idle' });
       this.#channel.pause(idleMsMax);
     }
   }

@@ -61,7 +61,7 @@ export class ServedGateway {
   readonly #name = `proxy ${++connectionsCount}`;
   readonly #window: ProxyLimits;
   readonly #ports: ServedGatewayPorts;
-  readonly #channel: Channel;
+  readonly #channel: Channel<ToGateway>;
   readonly #watches: ServedWatches;
   #callsCount = 0;
   #isClosed = false;
@@ -112,7 +112,7 @@ export class ServedGateway {
     else {
       this.gateway = header.gateway;
       this.#ports.onStarted(this);
-      this.#send({ kind: 'window', window: this.#window });
+      this.#channel.send({ kind: 'window', window: this.#window });
     }
     return true;
   }
@@ -223,12 +223,8 @@ export class ServedGateway {
 
   #respond({ id }: Call, result: Result<unknown, Failure>, batches?: readonly Uint8Array[]): void {
     this.#callsCount -= 1;
-    if (result.ok) this.#send({ kind: 'result', id, value: result.value }, batches);
-    else this.#send({ kind: 'failure', id, failure: forOtherNode(result.error) });
-  }
-
-  #send(message: ToGateway, batches?: readonly Uint8Array[]): void {
-    this.#channel.send(message, batches);
+    if (result.ok) this.#channel.send({ kind: 'result', id, value: result.value }, batches);
+    else this.#channel.send({ kind: 'failure', id, failure: forOtherNode(result.error) });
   }
 
   #onClosed(reason: string): void {

@@ -27,13 +27,13 @@ interface Watch extends TailFollower {
  */
 export class ServedWatches {
   readonly #tails: Tails;
-  readonly #channel: Channel;
+  readonly #channel: Channel<ToGateway>;
   readonly #unsentSizeMax: number;
   readonly #byId = new Map<number, Watch>();
   readonly #byPartition = new Map<string, Watch>();
   readonly #postponed = new Set<Watch>();
 
-  constructor(tails: Tails, channel: Channel, unsentSizeMax: number) {
+  constructor(tails: Tails, channel: Channel<ToGateway>, unsentSizeMax: number) {
     this.#tails = tails;
     this.#channel = channel;
     this.#unsentSizeMax = unsentSizeMax;
@@ -65,7 +65,7 @@ export class ServedWatches {
     for (const watch of this.#postponed) {
       if (this.#channel.unsentSize > this.#unsentSizeMax) return;
       this.#postponed.delete(watch);
-      if (watch.known !== undefined) this.#send({ kind: 'tail', id: watch.id, value: watch.known });
+      if (watch.known !== undefined) this.#channel.send({ kind: 'tail', id: watch.id, value: watch.known });
     }
   }
 
@@ -87,14 +87,15 @@ export class ServedWatches {
     watch.known = offsetsOf(tail);
     const { id, known } = watch;
     if (this.#postponed.has(watch) || this.#channel.unsentSize > this.#unsentSizeMax) this.#postponed.add(watch);
-    else if (isNext && batches.size <= readSizeMax) this.#send({ kind: 'tail', id, value: readHeaderOf(tail) }, batches.parts);
-    else this.#send({ kind: 'tail', id, value: known });
+    else if (isNext && batches.size <= readSizeMax)
+      this.#channel.send({ kind: 'tail', id, value: readHeaderOf(tail) }, batches.parts);
+    else this.#channel.send({ kind: 'tail', id, value: known });
   }
 
   #end(watch: Watch | undefined, failure: Failure): void {
     if (watch === undefined || this.#byId.get(watch.id) !== watch) return;
     this.#forget(watch);
-    if (watch.respond === undefined) this.#send({ kind: 'ended', id: watch.id, failure });
+    if (watch.respond === undefined) this.#channel.send({ kind: 'ended', id: watch.id, failure });
     else watch.respond({ ok: false, error: failure });
   }
 
@@ -103,10 +104,6 @@ export class ServedWatches {
     this.#byPartition.delete(partitionIdKey(watch.routed.route));
     this.#postponed.delete(watch);
     this.#tails.unfollow(watch.routed, watch);
-  }
-
-  #send(message: ToGateway, batches?: readonly Uint8Array[]): void {
-    this.#channel.send(message, batches);
   }
 }
 
