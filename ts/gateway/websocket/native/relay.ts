@@ -1,6 +1,7 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Rejection } from '../../http/admission.js';
@@ -197,19 +198,11 @@ export class Relay {
    * connections.
    */
   async waitUntilClosed(waitMs: number): Promise<void> {
-    if (this.#pairs.size > 0) await this.#waitUntilEmpty(waitMs);
+    const emptied = new AbortController();
+    this.#onEmpty = () => emptied.abort();
+    if (this.#pairs.size > 0) await sleep(this.#ports.clock, waitMs, emptied.signal);
     for (const { client } of this.#pairs) client.destroy();
     if (this.#socketFd >= 0) closeSync(this.#socketFd);
     this.#socketFd = -1;
-  }
-
-  #waitUntilEmpty(waitMs: number): Promise<void> {
-    return new Promise<void>((resolve) => {
-      const cancelTimer = this.#ports.clock.after(waitMs, resolve);
-      this.#onEmpty = () => {
-        cancelTimer();
-        resolve();
-      };
-    });
   }
 }

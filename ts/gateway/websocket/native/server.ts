@@ -1,5 +1,6 @@
 import { lookup } from 'node:dns/promises';
 import { isIP, Socket } from 'node:net';
+import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { Semaphore } from '@millrace/common/semaphore';
@@ -461,14 +462,9 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   }
 
   async #waitForSockets(): Promise<void> {
-    if (this.#sockets.size === 0) return;
-    await new Promise<void>((resolve) => {
-      const cancelTimer = this.#options.clock.after(lingerMsMax, resolve);
-      this.#onEmpty = () => {
-        cancelTimer();
-        resolve();
-      };
-    });
+    const emptied = new AbortController();
+    this.#onEmpty = () => emptied.abort();
+    if (this.#sockets.size > 0) await sleep(this.#options.clock, lingerMsMax, emptied.signal);
   }
 }
 
