@@ -119,20 +119,10 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#socketPorts = {
       sender: this.#sender,
       closingBudget: new Semaphore(options.oversizeMemoryMax),
+      net: options.net,
+      messageSizeMax: ports.messageSizeMax,
       inFlight: (number, requestId) => options.fastPath.native.messagesInFlight(number, requestId),
-      onLogin: ({ number, assembler }, isVisitor) => {
-        assembler.messageSizeMax = ports.messageSizeMax;
-        assembler.isUntrusted = false;
-        this.#scheduleTick();
-        return options.net.onLogin(number, isVisitor);
-      },
-      limitVisitor: ({ number, assembler }, sizeMax) => {
-        assembler.messageSizeMax = Math.min(sizeMax, ports.messageSizeMax);
-        assembler.isUntrusted = true;
-        options.net.limitVisitor(number, sizeMax);
-      },
-      addressOf: (number) => options.net.peer(number),
-      lastReceivedMs: (number) => options.net.lastReceivedMs(number),
+      scheduleTick: () => this.#scheduleTick(),
     };
     // The request head of a relayed HTTP connection must fit too.
     const frameSizeMax = ports.helloSizeMax && Math.max(ports.helloSizeMax, headSizeMax);

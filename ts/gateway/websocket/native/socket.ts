@@ -2,6 +2,7 @@ import { assert } from '@millrace/common/assert';
 import type { Semaphore } from '@millrace/common/semaphore';
 import { smallInteger } from '@millrace/common/small-integer';
 import type { ClientTransport } from '../../../model/config/listeners.js';
+import type { Net } from '../../../native/net.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
 import { type FilePart, type Frame, frameOf } from '../../sockets/frame.js';
 import type { ConnectionFastPath, Socket } from '../connection.js';
@@ -16,11 +17,11 @@ export interface SocketPorts {
   readonly sender: Sender;
   /** Memory budget for data still buffered for closing connections. */
   readonly closingBudget: Semaphore;
+  readonly net: Net;
+  /** The size limit of a message after the login. A visitor's can be lower. */
+  readonly messageSizeMax: number;
   inFlight(connection: number, requestId: number): Incoming['fastPath'];
-  onLogin(socket: NativeSocket, isVisitor: boolean): boolean;
-  limitVisitor(socket: NativeSocket, messageSizeMax: number): void;
-  addressOf(connection: number): string | undefined;
-  lastReceivedMs(connection: number): number;
+  scheduleTick(): void;
 }
 
 /** One WebSocket connection on a native socket. */
@@ -38,8 +39,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   /** The latest unanswered ping. RFC 6455 (section 5.5.3) allows earlier ones to be skipped. */
   #ping: Uint8Array | undefined;
 
-  /** The budget that buffered data is charged to once the connection is closing. */
-  readonly #closingBudget: Semaphore;
+  /** The bytes that this connection has reserved in `closingBudget`. */
   #closingSize = 0;
   /** The number of server sweeps since the connection started closing. */
   sweeps = 0;
@@ -59,13 +59,11 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   readonly #ports: SocketPorts;
 
   constructor(number: number, transport: ClientTransport, assembler: MessageAssembler, ports: SocketPorts) {
-    const { sender, closingBudget } = ports;
     this.#ports = ports;
     this.number = number;
     this.transport = transport;
-    this.#closingBudget = closingBudget;
     this.assembler = assembler;
-    this.#sender = sender;
+    this.#sender = ports.sender;
   }
 
   /** Only one file region may be in flight, so that an interrupted sendfile needs no identifier. */
@@ -83,15 +81,20 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   get address(): string | undefined {
     if (this.transport.isForwarded) return this.transport.host;
-    return this.#ports.addressOf(this.number);
+    return this.#ports.net.peer(this.number);
   }
 
   onLogin(isVisitor: boolean): boolean {
-    return this.#ports.onLogin(this, isVisitor);
+    this.assembler.messageSizeMax = this.#ports.messageSizeMax;
+    this.assembler.isUntrusted = false;
+    this.#ports.scheduleTick();
+    return this.#ports.net.onLogin(this.number, isVisitor);
   }
 
   limitVisitor(messageSizeMax: number): void {
-    this.#ports.limitVisitor(this, messageSizeMax);
+    this.assembler.messageSizeMax = Math.min(messageSizeMax, this.#ports.messageSizeMax);
+    this.assembler.isUntrusted = true;
+    this.#ports.net.limitVisitor(this.number, messageSizeMax);
   }
 
   inFlight(requestId: number): Incoming['fastPath'] {
@@ -99,7 +102,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   }
 
   lastReceivedMs(): number {
-    return this.#ports.lastReceivedMs(this.number);
+    return this.#ports.net.lastReceivedMs(this.number);
   }
 
   setSlowPathState(state: SlowPathState): void {
@@ -198,7 +201,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   close(code: number, reason: string): void {
     if (this.events === undefined) return;
     // The memory budget for open connections' unsent data stops counting this one now, so the closing budget takes over.
-    if (!this.#closingBudget.tryReserve(this.#bufferedSize)) {
+    if (!this.#ports.closingBudget.tryReserve(this.#bufferedSize)) {
       this.terminate();
       return;
     }
@@ -214,7 +217,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
   /** Called when the underlying socket has closed. */
   onSocketClosed(): void {
     this.#releaseFile();
-    this.#closingBudget.release(this.#closingSize);
+    this.#ports.closingBudget.release(this.#closingSize);
     this.#closingSize = 0;
     this.onClosed();
   }
