@@ -33,12 +33,7 @@ export class Deadlines {
   /** Schedules a deadline and returns its tick. Pass the tick to `remove` to cancel it. */
   add(delayMs: number, deadline: Deadline): number {
     const tick = Math.max(this.#tickOf(this.#clock.monotonicMs() + delayMs) + 1, this.#lastTick + 1);
-    let bucket = this.#ticks.get(tick);
-    if (bucket === undefined) {
-      bucket = new Set();
-      this.#ticks.set(tick, bucket);
-    }
-    bucket.add(deadline);
+    this.#ticks.getOrInsertComputed(tick, newBucket).add(deadline);
     this.#count += 1;
     this.#armTimer(tick);
     return tick;
@@ -100,6 +95,8 @@ export class Deadlines {
     for (const deadline of bucket) deadline.onDeadline();
   }
 }
+
+const newBucket = () => new Set<Deadline>();
 
 function range(from: number, to: number): number[] {
   return Array.from({ length: Math.max(0, to - from + 1) }, (_, index) => from + index);

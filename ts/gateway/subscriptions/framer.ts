@@ -7,6 +7,8 @@ import type { Frame } from '../sockets/frame.js';
 /** Re-reads the same batches into a private buffer. Passes `undefined` if they no longer exist. */
 export type Reread = (routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void) => void;
 
+const idBytesOf = ({ topicId }: TopicRoute) => topicIdBytes(topicId);
+
 /** Builds Push messages by prepending a header to stored batches, without copying the batches. */
 export class Framer {
   readonly #reread: Reread;
@@ -22,22 +24,14 @@ export class Framer {
     const { topic, route } = routed;
     // A read can return batches beyond the high watermark that the shard reported last.
     const highWatermark = Math.max(ends.highWatermark, nextOffset);
-    const fields = { topicId: this.#idOf(topic), partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
+    const topicId = this.#ids.getOrInsertComputed(topic, idBytesOf);
+    const fields = { topicId, partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
     const frame = withBatches(
       pushFrame(subscriptionId === 0 ? fields : Object.assign(fields, { subscriptionId }), size),
       batches,
     );
     if (chunk === undefined) return frame;
     return { ...frame, file: { chunk, reread: (done) => this.#reread(routed, batches, done) } };
-  }
-
-  #idOf(topic: TopicRoute): Uint8Array {
-    let bytes = this.#ids.get(topic);
-    if (bytes === undefined) {
-      bytes = topicIdBytes(topic.topicId);
-      this.#ids.set(topic, bytes);
-    }
-    return bytes;
   }
 }
 

@@ -94,8 +94,7 @@ export class Tables implements ViewPorts {
   }
 
   #openView(topic: TopicRoute, kind: ViewKind): TopicView {
-    const view = this.#views.get(`${kind} ${topic.name}`) ?? new TopicView(topic, kind, this);
-    this.#views.set(`${kind} ${topic.name}`, view);
+    const view = this.#views.getOrInsertComputed(`${kind} ${topic.name}`, () => new TopicView(topic, kind, this));
     this.#scheduleTick();
     return view;
   }

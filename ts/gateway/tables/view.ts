@@ -356,9 +356,7 @@ const logNames = new WeakMap<TopicRoute, string>();
  * from which a client resumes after a reconnect, are valid only under the name that they were read with.
  */
 function nameOfLogs(topic: TopicRoute): string {
-  const name = logNames.get(topic) ?? `${topic.topicId} ${topic.keyTtlMs} ${topic.partitions.map(logEpochOf)}`;
-  logNames.set(topic, name);
-  return name;
+  return logNames.getOrInsertComputed(topic, () => `${topic.topicId} ${topic.keyTtlMs} ${topic.partitions.map(logEpochOf)}`);
 }
 
 /** A feed whose batches go to a view instead of to subscribers. `#read` fetches the batches that are no longer in memory. */

@@ -23,14 +23,8 @@ export const describeAclsHandler = apiHandler(describeAcls, ({ operations, acces
 });
 
 function byPattern(acls: readonly Acl[]) {
-  type Fields = ReturnType<typeof aclFields>;
-  const patterns = new Map<string, Fields & { readonly acls: Fields[] }>();
-  for (const fields of acls.map(aclFields)) {
-    const key = `${fields.resourceType} ${fields.patternType} ${fields.resourceName}`;
-    const pattern = patterns.getOrInsertComputed(key, () => ({ ...fields, acls: [] }));
-    pattern.acls.push(fields);
-  }
-  return [...patterns.values()];
+  const patterns = Map.groupBy(acls.map(aclFields), (each) => `${each.resourceType} ${each.patternType} ${each.resourceName}`);
+  return Array.from(patterns.values(), (same) => ({ ...(same[0] as ReturnType<typeof aclFields>), acls: same }));
 }
 
 export const createAclsHandler = apiHandler(createAcls, ({ operations, access }, { creations }, respond) => {
