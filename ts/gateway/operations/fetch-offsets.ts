@@ -3,7 +3,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { CommittedOffset, FetchedOffsets, FetchOffsetsRequest, GroupRejection } from '../../model/groups/group-requests.js';
 import type { Routing } from '../partitions/routing.js';
 import type { Groups } from './groups.js';
-import { type NamedTopic, notFoundError, resolveTopic } from './missing-topics.js';
+import { type NamedTopic, resolveTopic } from './missing-topics.js';
 import type { PartitionError } from './partition-requests.js';
 
 export interface FetchOffsets {
@@ -54,11 +54,9 @@ export function fetchOffsets(
   });
 }
 
-function unknownIdResult(requested: NamedTopic & { readonly partitions: readonly number[] }): FetchedTopic {
-  const partitions = requested.partitions.map((partition) => {
-    return { partition, committed: undefined, error: notFoundError(undefined, requested, partition) };
-  });
-  return { name: requested.name, topicId: requested.topicId, partitions };
+function unknownIdResult({ name, topicId, partitions }: NamedTopic & { readonly partitions: readonly number[] }): FetchedTopic {
+  const error = 'stale-topic-id';
+  return { name, topicId, partitions: partitions.map((partition) => ({ partition, committed: undefined, error })) };
 }
 
 function found({ name, topicId }: NamedTopic, fetched: FetchedOffsets['topics'][number] | undefined): FetchedTopic {

@@ -12,6 +12,7 @@ import type { RoutedPartition } from '../partitions/routing.js';
 import { mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
 import type { Groups } from './groups.js';
+import { concatResults } from './partition-transactions.js';
 
 /** The coordinator's errors that only Kafka's protocol has, and what WebSocket and REST clients get instead. */
 const counterparts: Readonly<Partial<Record<GroupError | ErrorName, Required<Pick<Failure, 'error' | 'message'>>>>> = {
@@ -123,9 +124,7 @@ export class GroupRouting {
       });
     };
     const partitions = this.#leaders.routing.topic(offsetsTopic)?.partitions.map(({ partition }) => partition) ?? [];
-    mapBounded(partitions, listOne, (results) =>
-      done(results.find((each) => !each.ok) ?? ok(results.flatMap((each) => (each.ok ? each.value : [])))),
-    );
+    mapBounded(partitions, listOne, (results) => done(concatResults(results)));
   }
 
   /** Sends a call to the node that coordinates its group. `serveHere` makes an attempt if that is this node. */

@@ -17,22 +17,22 @@ type ValueOf<Name extends keyof RegistryMethods> = Awaited<ReturnType<RegistryMe
 
 /** The registry as one client may use it. Its methods throw a `Rejection` to end the request. */
 export class RegistryAccess {
-  readonly #access: Access;
+  protected readonly access: Access;
   readonly #services: ServiceCaller;
 
   constructor({ access, operations }: RouteContext) {
-    this.#access = access;
+    this.access = access;
     this.#services = operations.services;
   }
 
   /** See `ReadOptions.client`. */
   get client(): string {
-    const { principal } = this.#access.requester;
+    const { principal } = this.access.requester;
     return this.isVisitor ? senderOf(principal) : `${principal.name} ${principal.host}`;
   }
 
   get isVisitor(): boolean {
-    return this.#access.requester.principal.visitor !== undefined;
+    return this.access.requester.principal.visitor !== undefined;
   }
 
   async invoke<Name extends keyof RegistryMethods>(
@@ -47,17 +47,17 @@ export class RegistryAccess {
   }
 
   require(action: Action): void {
-    const denial = this.#access.check(action);
+    const denial = this.access.check(action);
     if (denial !== undefined) throw new Rejection(denial);
   }
 
   mayRead(subject: string): boolean {
-    return this.#access.allows(actions.readSubject(subject));
+    return this.access.allows(actions.readSubject(subject));
   }
 
   /** A client that may read a subject may also read the schemas that it references, or it could not decode the records. */
   async requireReadable(key: SchemaKey | SubjectVersion): Promise<void> {
-    if (!this.#access.isEnforced || (typeof key === 'object' && this.mayRead(key.subject))) return;
+    if (!this.access.isEnforced || (typeof key === 'object' && this.mayRead(key.subject))) return;
     let subjects: readonly string[] = [];
     for (const isCurrent of [false, true]) {
       subjects = await this.invoke('subjectsUsing', key, isCurrent);
@@ -72,14 +72,12 @@ export class RegistryCall extends RegistryAccess {
   readonly request: HttpRequest;
   readonly parameters: RegistryParameters;
   readonly nowMs: number;
-  readonly #access: Access;
 
   constructor(context: RouteContext, request: HttpRequest, path: Readonly<Record<string, string>>) {
     super(context);
     this.request = request;
     this.nowMs = context.operations.clock.wallMs();
     this.parameters = new RegistryParameters(path, request.query);
-    this.#access = context.access;
   }
 
   get options(): ReadOptions {
@@ -98,11 +96,11 @@ export class RegistryCall extends RegistryAccess {
     try {
       const result = await pending;
       const outcome = outcomeOf(result);
-      if (outcome !== undefined) this.#access.recordChange(change, { ...attempted, ...outcome });
+      if (outcome !== undefined) this.access.recordChange(change, { ...attempted, ...outcome });
       return result;
     } catch (error) {
       if (error instanceof Rejection)
-        this.#access.recordChange(change, attempted, 'code' in error.reason ? String(error.reason.code) : error.reason.error);
+        this.access.recordChange(change, attempted, 'code' in error.reason ? String(error.reason.code) : error.reason.error);
       throw error;
     }
   }
