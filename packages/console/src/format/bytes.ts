@@ -1,5 +1,13 @@
 import { indentJson, tryParseJson } from '@millrace/common/json';
 
+/** The ways to show or enter the bytes of a key or value, with their labels. */
+export const encodings = [
+  ['text', 'Text'],
+  ['json', 'JSON'],
+  ['hex', 'Hex'],
+] as const;
+export type Encoding = (typeof encodings)[number][0];
+
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });
 

@@ -1,7 +1,5 @@
 import { messageOf } from '@millrace/common/result';
-import { bytesOfHex } from '../format/bytes.js';
-
-export type Encoding = 'text' | 'json' | 'hex';
+import { bytesOfHex, type Encoding } from '../format/bytes.js';
 
 export interface HeaderForm {
   readonly name: string;

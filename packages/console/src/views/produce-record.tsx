@@ -1,19 +1,15 @@
 import type { Client } from '@millrace/client';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
+import { type Encoding, encodings } from '../format/bytes.js';
 import { count } from '../format/numbers.js';
-import { type Encoding, type HeaderForm, parseRecordForm, type RecordForm } from '../forms/new-record.js';
+import { type HeaderForm, parseRecordForm, type RecordForm } from '../forms/new-record.js';
 import { messageOf } from '../live/loaded.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import { Dialog } from '../parts/dialog.js';
 import { Field, Select, TextInput } from '../parts/field.js';
 import { useConsole } from './context.js';
 
-const encodings: readonly (readonly [Encoding, string])[] = [
-  ['text', 'Text'],
-  ['json', 'JSON'],
-  ['hex', 'Hex'],
-];
 const timeoutMs = 20_000;
 
 interface ProduceProps {

@@ -3,7 +3,7 @@ import { indentJson } from '@millrace/common/json';
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { hex, json, text, utf8 } from '../format/bytes.js';
+import { type Encoding, encodings, hex, json, text, utf8 } from '../format/bytes.js';
 import { size } from '../format/numbers.js';
 import { dateTime, utc } from '../format/times.js';
 import type { RecordDecoder } from '../live/schemas.js';
@@ -78,15 +78,8 @@ export function RecordDetail({ row, decoder, onClose, children }: RecordDetailPr
   );
 }
 
-type DisplayFormat = 'text' | 'json' | 'hex';
-const formats: readonly (readonly [DisplayFormat, string])[] = [
-  ['text', 'Text'],
-  ['json', 'JSON'],
-  ['hex', 'Hex'],
-];
-
 /** Picks the default display format for the bytes. */
-function detectFormat(bytes: Uint8Array): DisplayFormat {
+function detectFormat(bytes: Uint8Array): Encoding {
   if (utf8(bytes) === undefined) return 'hex';
   return json(bytes) === undefined ? 'text' : 'json';
 }
@@ -107,7 +100,7 @@ interface BytesProps {
 
 function Bytes({ name, kept, decoded }: BytesProps) {
   const app = useConsole();
-  const selectedFormat = useSignal<DisplayFormat | undefined>(undefined);
+  const selectedFormat = useSignal<Encoding | undefined>(undefined);
   const { bytes } = kept;
   if (bytes === null) {
     return (
@@ -133,7 +126,7 @@ function Bytes({ name, kept, decoded }: BytesProps) {
         <span class="grow" />
         <fieldset class="choice">
           <legend class="hidden">{name} as</legend>
-          {formats.map(([each, label]) => (
+          {encodings.map(([each, label]) => (
             <button key={each} type="button" aria-pressed={each === format} onClick={() => (selectedFormat.value = each)}>
               {label}
             </button>
