@@ -1,4 +1,4 @@
-import { parseTimestamp } from '@millrace/common/quantities';
+import { parseCount, parseTimestamp } from '@millrace/common/quantities';
 
 /** A start position in the form that the SDK accepts. */
 export type From = 'beginning' | 'end' | { readonly offset: number } | { readonly time: number };
@@ -16,10 +16,8 @@ export function parseJump(kind: JumpKind, text: string, now: number): Jump {
 }
 
 function parseOffset(text: string): Jump {
-  const digits = text.trim().replaceAll(/[,_\s]/g, '');
-  const offset = Number(digits);
-  if (!/^\d+$/.test(digits) || !Number.isSafeInteger(offset)) return invalid('An offset must be a non-negative integer.');
-  return { isValid: true, from: { offset } };
+  const offset = parseCount(text.replaceAll(/[,_\s]/g, ''));
+  return offset === undefined ? invalid('An offset must be a non-negative integer.') : { isValid: true, from: { offset } };
 }
 
 const timeFormatError = 'Enter a time such as 14:30, 2026-01-31 14:30:05, 15m (ago), or milliseconds since 1970.';

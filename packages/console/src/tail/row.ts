@@ -2,6 +2,7 @@ import { nullLength, readHeaders } from '@millrace/client';
 import type { FoundRecord } from '@millrace/client/admin';
 import type { RawBatch } from '@millrace/client/low-level';
 import { bytesOfView } from '@millrace/protocol/admin/found-records';
+import type { QueriedRecord } from '@millrace/protocol/record-query';
 import { text } from '../format/bytes.js';
 
 /** A possibly truncated copy of a key or value. `bytes` is null for a null field. */
@@ -40,13 +41,10 @@ export interface EventRow {
 export type Row = RecordRow | EventRow;
 
 /** The fields of an SDK record that a row needs. */
-export interface SourceRecord {
+export interface SourceRecord extends QueriedRecord {
   readonly partition: number;
   readonly offset: number;
   readonly timestamp: number;
-  readonly key: Uint8Array | null;
-  readonly value: Uint8Array | null;
-  readonly headers: readonly { readonly name: string; readonly value: Uint8Array | null }[];
   /** The record's number of headers, if `headers` may be incomplete. */
   readonly headersCount?: number;
 }
