@@ -21,7 +21,6 @@ interface Page extends Target {
   readonly WebSocket: new (url: string, protocols: string[]) => BrowserSocket;
   readonly location?: { readonly protocol: string; readonly host: string };
   readonly document?: Target & { readonly visibilityState: string };
-  readonly navigator?: { readonly userAgent: string };
 }
 
 export const page = globalThis as unknown as Page;
