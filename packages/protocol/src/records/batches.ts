@@ -1,8 +1,9 @@
 // Splits bytes into the Kafka record batches that they hold. Also builds the two kinds of batch that a mirror or a restore adds
 // when it *imports* a log, which means that it appends batches at their original offsets.
 
+import { stampBatch } from './batch-writer.js';
 import { crc32c } from './crc32c.js';
-import { BatchHeader, layout, magic, noProducerId, noTimestamp } from './header.js';
+import { BatchHeader, layout, magic, noTimestamp } from './header.js';
 import { encodeMarker } from './marker.js';
 
 export interface StoredBatch {
@@ -40,10 +41,7 @@ export function emptyBatchAt(offset: number): Uint8Array {
   view.setInt8(layout.magic, magic);
   view.setBigInt64(layout.firstTimestamp, BigInt(noTimestamp));
   view.setBigInt64(layout.maxTimestamp, BigInt(noTimestamp));
-  view.setBigInt64(layout.producerId, noProducerId);
-  view.setInt16(layout.producerEpoch, -1);
-  view.setInt32(layout.baseSequence, -1);
-  view.setUint32(layout.crc, crc32c(batch.subarray(layout.attributes)));
+  stampBatch(batch, crc32c);
   return batch;
 }
 

@@ -147,11 +147,6 @@ export class BatchHeader {
   }
 }
 
-/** Reads the compression type from unvalidated bytes. Returns undefined if it is unknown or the bytes are too short. */
-export function compressionOf(batch: Uint8Array): CompressionName | undefined {
-  return compressions[(batch[layout.attributes + 1] ?? 7) & 7];
-}
-
 /** Reads the codec's ID from unvalidated bytes. It is 0 for an uncompressed batch. */
 export function compressionIdOf(batch: Uint8Array): number {
   return (batch[layout.attributes + 1] ?? 0) & 7;

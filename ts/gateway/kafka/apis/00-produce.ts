@@ -14,7 +14,7 @@ import { type Failure, prematureSequence } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { type Decoded, type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { compressionOf, layout, magic } from '@millrace/protocol/records/header';
+import { compressionIdOf, compressions, layout, magic } from '@millrace/protocol/records/header';
 import { actions } from '@millrace/protocol/security/actions';
 import type { ClusterView, StoredBatch, TransactionVersion } from '../../../model/ports.js';
 import { visitorCheckOf } from '../../authorization/visitor-writes.js';
@@ -152,7 +152,7 @@ const zstdUnsupported: Failure = {
 };
 
 function isZstd(batch: Uint8Array | null): boolean {
-  return batch?.[layout.magic] === magic && compressionOf(batch) === 'zstd';
+  return batch?.[layout.magic] === magic && compressions[compressionIdOf(batch)] === 'zstd';
 }
 
 /** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
