@@ -29,14 +29,10 @@ export function exposition(registry: MetricsRegistry): string {
 
 function family(families: Map<string, string[]>, metric: Metric): string[] {
   const name = fullName(metric);
-  const known = families.get(name);
-  if (known !== undefined) return known;
-  const header = [
+  return families.getOrInsertComputed(name, () => [
     `# HELP ${name} ${metric.help.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}`,
     `# TYPE ${name} ${metric.kind}`,
-  ];
-  families.set(name, header);
-  return header;
+  ]);
 }
 
 export interface StoredSeries {
