@@ -69,10 +69,21 @@ export const RecordLine = memo(
       </div>
     );
   },
-  (before, after) => before.row === after.row && before.isSelected === after.isSelected && before.number === after.number,
+  (before, after) =>
+    before.row === after.row &&
+    before.isSelected === after.isSelected &&
+    before.number === after.number &&
+    before.index === after.index,
 );
 
-function Bytes({ row, part, decoder }: { readonly row: RecordRow; readonly part: RecordPart; readonly decoder: RecordDecoder }) {
+interface BytesProps {
+  readonly row: RecordRow;
+  readonly part: RecordPart;
+  readonly decoder: RecordDecoder;
+}
+
+/** Memoized too, so that a row whose index has changed is not decoded again. */
+const Bytes = memo(({ row, part, decoder }: BytesProps) => {
   const kept = row[part];
   const decoded = decoder.shown(row, part);
   if (decoded !== undefined) return <Json source={decoded.json.slice(0, previewSizeMax)} />;
@@ -81,4 +92,4 @@ function Bytes({ row, part, decoder }: { readonly row: RecordRow; readonly part:
   const text = preview(kept.bytes);
   // The preview may be cut off, so JSON is recognized by its start. A log line such as "[2026-01-31] …" does not match.
   return /^ ?(\{ ?"|\[ ?[[{"])/.test(text) ? <Json source={text} /> : text;
-}
+});
