@@ -10,7 +10,14 @@ import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { GroupProtocol, JoinRequest } from '../../../model/groups/group-requests.js';
 import type { Group, RequestId } from './group.js';
 import { emptyBytes, joinParametersOf, type Member, metadataSize } from './members.js';
-import { awaitRebalance, completeIfAllJoined, dropMember, joinResponseFor, membersFor } from './rebalance.js';
+import {
+  awaitRebalance,
+  completeIfAllJoined,
+  dropMember,
+  joinResponseFor,
+  membersFor,
+  withdrawFromRebalance,
+} from './rebalance.js';
 import { type GroupSettings, nameLengthMax, protocolsMax } from './settings.js';
 import type { StepContext } from './step-context.js';
 
@@ -30,7 +37,8 @@ function replaceStatic(
   const leaderBefore = group.leaderId;
   const { clientId, clientHost } = request;
   const successor = { ...predecessor, memberId: freshId, clientId, clientHost, ...joinParametersOf(request), isNew: false };
-  fence(context, predecessor);
+  const pendingId = withdrawFromRebalance(group, predecessor);
+  if (pendingId !== undefined) context.reject(pendingId, 'fenced-instance-id', predecessor.memberId);
   group.members.replace(predecessor, successor);
   if (group.leaderId === predecessor.memberId) group.leaderId = freshId;
   context.renewSession(successor);
@@ -38,17 +46,6 @@ function replaceStatic(
     context.recordGroup();
     context.respond('join', requestId, rejoinResponseFor(group, freshId, request.canSkipAssignment ? undefined : leaderBefore));
   } else awaitRebalance(context, requestId, freshId, `static member ${request.instanceId} rejoined as ${freshId}`);
-}
-
-/** Fails the predecessor's pending request with `fenced-instance-id`. */
-function fence(context: StepContext, { memberId }: Member): void {
-  const { state } = context.group;
-  const waiting =
-    state.name === 'PreparingRebalance' ? state.joining : state.name === 'CompletingRebalance' ? state.syncing : undefined;
-  const requestId = waiting?.get(memberId);
-  if (requestId !== undefined) context.reject(requestId, 'fenced-instance-id', memberId);
-  waiting?.delete(memberId);
-  if ('unsynced' in state) state.unsynced.delete(memberId);
 }
 
 /**

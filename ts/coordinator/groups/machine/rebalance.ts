@@ -159,18 +159,19 @@ export function membersFor({ members, protocolName }: Group): JoinResult['member
 /** Removes a member and fails its pending request, if any. The caller is responsible for rebalancing the other members. */
 export function dropMember(context: StepContext, member: Member): void {
   const { group } = context;
-  const { state } = group;
   group.members.remove(member);
   const [first] = group.members;
   if (group.leaderId === member.memberId) group.leaderId = first?.memberId;
-  if (state.name === 'PreparingRebalance') failPending(context, state.joining, member);
-  if (state.name === 'CompletingRebalance') failPending(context, state.syncing, member);
-  if (state.name === 'CompletingRebalance' || state.name === 'Stable') state.unsynced.delete(member.memberId);
+  const requestId = withdrawFromRebalance(group, member);
+  if (requestId !== undefined) context.reject(requestId, 'unknown-member-id');
 }
 
-function failPending(context: StepContext, waiting: Map<string, RequestId>, { memberId }: Member): void {
-  const requestId = waiting.get(memberId);
-  if (requestId === undefined) return;
-  waiting.delete(memberId);
-  context.reject(requestId, 'unknown-member-id');
+/** Stops waiting for the member. Returns its pending JoinGroup or SyncGroup request, if any, which the caller must reject. */
+export function withdrawFromRebalance({ state }: Group, { memberId }: Member): RequestId | undefined {
+  const waiting =
+    state.name === 'PreparingRebalance' ? state.joining : state.name === 'CompletingRebalance' ? state.syncing : undefined;
+  const requestId = waiting?.get(memberId);
+  waiting?.delete(memberId);
+  if ('unsynced' in state) state.unsynced.delete(memberId);
+  return requestId;
 }

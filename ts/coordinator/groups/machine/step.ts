@@ -16,7 +16,6 @@ import { restoreModern, tickModern } from '../modern/expiry.js';
 import { modernHeartbeat } from '../modern/heartbeat.js';
 import { downgradeIfPossible, dropModernState } from '../modern/migration.js';
 import { awaitChange, endChangedPolls } from '../modern/polls.js';
-import type { ModernState } from '../modern/state.js';
 import { updateTarget } from '../modern/target.js';
 import type { GroupRecord } from '../records/record.js';
 import { forgetShareTopics, handleShareRequest } from '../share/share-state.js';
@@ -187,11 +186,20 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
   const { modern } = group.stored;
   switch (request.operation) {
     case 'join':
+      if (modern === undefined) join(context, requestId, request, freshId);
+      else joinAsClassic(context, modern, requestId, { request, freshId });
+      break;
     case 'sync':
+      if (modern === undefined) sync(context, requestId, request);
+      else syncAsClassic(context, modern, requestId, request);
+      break;
     case 'heartbeat':
+      if (modern === undefined) heartbeat(context, requestId, request);
+      else heartbeatAsClassic(context, modern, requestId, request);
+      break;
     case 'leave':
-      if (modern === undefined) handleInClassicGroup(context, requestId, request, freshId);
-      else handleInModernGroup(context, modern, requestId, request, freshId);
+      if (modern === undefined) leave(context, requestId, request);
+      else leaveAsClassic(context, modern, requestId, request);
       break;
     case 'consumerHeartbeat':
       context.reply(requestId, modernHeartbeat(context, 'consumer', request, freshId));
@@ -243,28 +251,6 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
       handleDeleteGroup(context, requestId);
       break;
   }
-}
-
-type ClassicRequest = Extract<GroupRequest, { readonly operation: 'join' | 'sync' | 'heartbeat' | 'leave' }>;
-
-function handleInClassicGroup(context: StepContext, requestId: RequestId, request: ClassicRequest, freshId: string): void {
-  if (request.operation === 'join') join(context, requestId, request, freshId);
-  else if (request.operation === 'sync') sync(context, requestId, request);
-  else if (request.operation === 'heartbeat') heartbeat(context, requestId, request);
-  else leave(context, requestId, request);
-}
-
-function handleInModernGroup(
-  context: StepContext,
-  modern: ModernState,
-  requestId: RequestId,
-  request: ClassicRequest,
-  freshId: string,
-): void {
-  if (request.operation === 'join') joinAsClassic(context, modern, requestId, { request, freshId });
-  else if (request.operation === 'sync') syncAsClassic(context, modern, requestId, request);
-  else if (request.operation === 'heartbeat') heartbeatAsClassic(context, modern, requestId, request);
-  else leaveAsClassic(context, modern, requestId, request);
 }
 
 function handleDeleteGroup(context: StepContext, requestId: RequestId): void {

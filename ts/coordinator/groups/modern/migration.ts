@@ -54,8 +54,7 @@ function upgrade(context: StepContext, type: ModernGroupType, principal: Princip
   // The classic assignment is incomplete during a rebalance, so the target that is made from it starts out of date.
   context.recordModern(type, { part: 'epoch', value: { epoch: converted.length > 0 ? epoch + 1 : epoch, topicsHash: 0 } });
   context.recordModern(type, { part: 'targetEpoch', value: { epoch, assignedAtMs: now.wallMs } });
-  const { modern } = group.stored;
-  assert(modern !== undefined, 'a record did not create its group');
+  const modern = modernOf(context);
   const held = heldPartitionsOf(context.cluster, converted, memberEpoch);
   for (const { memberId, member } of converted) {
     const assigned = held.get(memberId) ?? noPartitions;
