@@ -6,7 +6,6 @@
 // node's own copy of the metadata, and never reaches the controller.
 
 import { assert } from '@millrace/common/assert';
-import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { RuleSet } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
@@ -28,7 +27,6 @@ import { planShardMoves } from '../balance/shard-plan.js';
 import type { NodeConfigChange } from '../commands/alter-node-configs.js';
 import { describeShards } from '../commands/move-to-shards.js';
 import type { FreshValues } from '../commands/users.js';
-import type { ControllerClient } from '../controller/client.js';
 import { ProducerIdBlock } from '../controller/producer-ids.js';
 import type { QueuePorts } from '../controller/queue.js';
 import {
@@ -43,23 +41,14 @@ import type { ControllerSettings } from '../controller/settings.js';
 import type { Image } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
-import type { ControlLinks } from '../quorum/links.js';
-import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { syncMetadata } from './metadata-sync.js';
 import { awaitOtherNodes, requestSettings } from './node-requests.js';
-import type { Publications } from './publications.js';
-import { StopChecker, type StopRequest } from './stop-check.js';
+import { StopChecker, type StopCheckerPorts, type StopRequest } from './stop-check.js';
 
-export interface AdminCommandsPorts extends Pick<QueuePorts, 'onException'> {
-  readonly nodeId: number;
-  readonly replica: MetadataReplica;
-  readonly client: ControllerClient;
-  readonly links: ControlLinks;
+export interface AdminCommandsPorts extends StopCheckerPorts, Pick<QueuePorts, 'onException'> {
   readonly publisher: MetadataPublisher;
-  readonly publications: Publications;
   readonly balancing: Balancing;
   readonly settings: ControllerSettings;
-  readonly clock: Clock;
   readonly random: Random;
   /** Limit on commands that have not completed. Beyond it, commands fail with `overloaded`. */
   readonly capacity: number;
@@ -279,7 +268,7 @@ class CommandSender {
     body: BodyOf<N>,
     topicIdOf: (result: ResultOf<N>) => TopicId | undefined = () => undefined,
   ): Promise<Result<ResultOf<N>, Failure>> {
-    const { client, publications, links, clock, capacity, isServing } = this.#ports;
+    const { client, publications, links, capacity, isServing } = this.#ports;
     if (!isServing()) return Promise.resolve(failed(shuttingDown));
     const size = Buffer.byteLength(JSON.stringify(body));
     const chargedSize = size > smallCommandSizeMax ? size : 0;
@@ -300,7 +289,7 @@ class CommandSender {
       client.call(name, body, ({ result, index }) => {
         if (!result.ok) return finish(result);
         publications.wait(index, topicIdOf(result.value), (failure) => {
-          if (failure === undefined) awaitOtherNodes(links, clock, index, () => finish(result));
+          if (failure === undefined) awaitOtherNodes(links, index, () => finish(result));
           else finish(failed(failure));
         });
       });

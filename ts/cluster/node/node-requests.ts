@@ -213,17 +213,8 @@ function malformed(name: string): ControllerResponse {
  * Calls back once every connected member has published the entry at `index`, or after a second. A client that has created
  * a topic through one node can then use it through any other.
  */
-export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number, done: () => void): void {
-  const waiting = new Set(links.toMembers);
-  if (waiting.size === 0) {
-    done();
-    return;
-  }
-  const finish = withDeadline(clock, publishWaitMs, done);
-  for (const link of [...waiting]) {
-    const onResponse = () => waiting.delete(link) && waiting.size === 0 && finish();
-    if (!link.request(publishedCall, { index }, onResponse)) onResponse();
-  }
+export function awaitOtherNodes(links: ControlLinks, index: number, done: () => void): void {
+  links.askMembers(publishedCall, { index }, publishWaitMs, () => done());
 }
 
 export function requestSettings(links: ControlLinks, clock: Clock, nodeId: number): Promise<Result<LocalSettings, Failure>> {

@@ -107,9 +107,7 @@ export class Registration {
       return;
     }
     const next = withDeadline(clock, handoverWaitMs, () => this.#transferLeadership(withDeadline(clock, transferWaitMs, done)));
-    client.call('stopNode', runOf(node), ({ result, index }) =>
-      result.ok ? awaitOtherNodes(links, clock, index, next) : next(),
-    );
+    client.call('stopNode', runOf(node), ({ result, index }) => (result.ok ? awaitOtherNodes(links, index, next) : next()));
   }
 
   /** Passes the leadership of the quorum on. Returns whether the controller knows of all failed replicas. */

@@ -20,11 +20,11 @@ import { type ControllerClient, probeCall } from '../controller/client.js';
 import type { ControllerResponse } from '../controller/controller.js';
 import type { Image } from '../metadata/image.js';
 import { LinkFaults } from '../metadata/link-faults.js';
+import type { ControlLink } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { nodeOf } from '../quorum/members.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { Publications } from './publications.js';
-import { withDeadline } from './with-deadline.js';
 
 export interface StopRequest {
   readonly nodeIds: readonly number[];
@@ -80,20 +80,22 @@ export class StopChecker {
   }
 
   async #observe(): Promise<Result<ObservedCluster, Failure>> {
-    const { nodeId, replica, client, publications } = this.#ports;
+    const { nodeId, replica, client, links, publications } = this.#ports;
     const startIndex = replica.raft.appliedIndex;
-    const probed = await this.#probe();
+    const probed = await new Promise<ReadonlyMap<ControlLink, ControllerResponse>>((resolve) =>
+      links.askMembers(probeCall, {}, probeWaitMs, resolve),
+    );
     const { result, index } = await new Promise<ControllerResponse<QuorumDescription>>((resolve) =>
       client.call('describeQuorum', {}, resolve),
     );
     if (!result.ok) return result;
-    const failure = await new Promise<Failure | undefined>((resolve) =>
-      publications.wait(Math.max(index, probed.index), undefined, resolve),
-    );
+    const latestIndex = Math.max(index, ...probed.values().map((response) => response.index));
+    const failure = await new Promise<Failure | undefined>((resolve) => publications.wait(latestIndex, undefined, resolve));
     if (failure !== undefined)
       return failed({ ...failure, message: `node ${nodeId} does not have the latest metadata; ask another node` });
     const { image, raft } = replica;
-    const responding = [...image.nodes.values()].filter((node) => node.nodeId === nodeId || probed.runIds.has(node.runId));
+    const runIds = new Set(probed.keys().map(({ peer }) => peer.runId));
+    const responding = [...image.nodes.values()].filter((node) => node.nodeId === nodeId || runIds.has(node.runId));
     const { voters } = raft;
     // The vote of a node that has lost its disk belongs to its former member ID, which no process has any more.
     const isCurrent = (member: number) =>
@@ -104,25 +106,6 @@ export class StopChecker {
       responding: new Set(responding.map((node) => node.nodeId)),
       voters: voters.map(nodeOf),
       currentVoters: voters.filter(isCurrent).map(nodeOf),
-    });
-  }
-
-  /** Resolves with the runs that have responded in time, and the highest index that one of them has applied. */
-  #probe(): Promise<{ readonly runIds: ReadonlySet<string>; readonly index: number }> {
-    const { links, clock } = this.#ports;
-    const waiting = new Set(links.toMembers);
-    const found = { runIds: new Set<string>(), index: 0 };
-    return new Promise((resolve) => {
-      const finish = withDeadline(clock, probeWaitMs, () => resolve(found));
-      for (const link of [...waiting]) {
-        const onResponse = (response?: ControllerResponse) => {
-          if (response !== undefined) found.runIds.add(link.peer.runId);
-          found.index = Math.max(found.index, response?.index ?? 0);
-          if (waiting.delete(link) && waiting.size === 0) finish();
-        };
-        if (!link.request(probeCall, {}, onResponse)) onResponse();
-      }
-      if (waiting.size === 0) finish();
     });
   }
 }

@@ -11,6 +11,7 @@ import { type FailingLink, noNode } from '../../model/cluster.js';
 import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
+import { withDeadline } from '../node/with-deadline.js';
 import { ControlLink, type ControlLinkEvents, type NodeCall } from './link.js';
 import { nodeOf } from './members.js';
 import { type ControlNetwork, type OpenChannel, ticksIn } from './network.js';
@@ -137,6 +138,24 @@ export class ControlLinks {
 
   ask<Q, R>(nodeId: number, call: NodeCall<Q, R>, body: NoInfer<Q>): Promise<R | undefined> {
     return new Promise((resolve) => this.request(nodeId, call, body, resolve));
+  }
+
+  /**
+   * Sends a request to every connected member, and calls back once all have responded or failed, or after `waitMs`. Responses
+   * that arrive after that are still added to the map.
+   */
+  askMembers<Q, R>(call: NodeCall<Q, R>, body: NoInfer<Q>, waitMs: number, done: (responses: Map<ControlLink, R>) => void): void {
+    const waiting = new Set(this.toMembers);
+    const responses = new Map<ControlLink, R>();
+    const finish = withDeadline(this.#clock, waitMs, () => done(responses));
+    if (waiting.size === 0) finish();
+    for (const link of [...waiting]) {
+      const onResponse = (response?: R) => {
+        if (response !== undefined) responses.set(link, response);
+        if (waiting.delete(link) && waiting.size === 0) finish();
+      };
+      if (!link.request(call, body, onResponse)) onResponse();
+    }
   }
 
   /** Ticks since the node's last frame, or `undefined` if it has never had a link as a member. */
