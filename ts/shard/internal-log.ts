@@ -21,6 +21,7 @@ import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.j
 import { failureOfStore } from './failures.js';
 import { OpenBatch } from './internal-batches.js';
 import type { Partition } from './partition.js';
+import { bytesOf } from './reads.js';
 
 /** Size of one read during a load, unless a batch is larger. */
 const readSizeMax = 1 << 20;
@@ -267,11 +268,7 @@ export class InternalLog implements CoordinatorLog {
   }
 
   #readSlices(load: Load, slices: readonly HotSlice[]): void {
-    const parts = slices.map(({ ring, offset, size }) => this.#ports.rings[ring]?.subarray(offset, offset + size));
-    assert(
-      parts.every((part) => part !== undefined),
-      'a slice refers to an unknown ring',
-    );
+    const parts = slices.map((slice) => bytesOf(slice, this.#ports.rings));
     this.#decode(load, Buffer.concat(parts), slices.at(-1)?.next ?? load.to);
   }
 

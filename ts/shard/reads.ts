@@ -365,7 +365,7 @@ function isOvertaken({ partition, range, generation }: Read): boolean {
   return range.generation === undefined && generation !== partition.generation;
 }
 
-function bytesOf({ ring, offset, size }: HotSlice, rings: readonly Uint8Array[]): Uint8Array {
+export function bytesOf({ ring, offset, size }: HotSlice, rings: readonly Uint8Array[]): Uint8Array {
   const data = rings[ring];
   assert(data !== undefined, () => `a slice refers to unknown ring ${ring}`);
   return data.subarray(offset, offset + size);

@@ -2,6 +2,7 @@
 // (ts/model/replication.ts). The store is the shard's storage engine in Rust. Partitions are created and deleted by assignments,
 // which arrive separately from roles (assignment-handler.ts), so this file matches the two up in whichever order they come.
 
+import { addToCount } from '@millrace/common/collections';
 import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import { noNode } from '../model/cluster.js';
 import type { IsrProposal, PartitionRole, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
@@ -60,7 +61,7 @@ export class Roles {
       if (partition !== undefined) this.#assign(partition, role);
       if (role.isRemoved) {
         this.#roles.delete(key);
-        this.#removalsDue.set(key, (this.#removalsDue.get(key) ?? 0) + 1);
+        addToCount(this.#removalsDue, key, 1);
       } else {
         this.#roles.set(key, role);
       }
@@ -84,11 +85,9 @@ export class Roles {
   deleted(name: PartitionName): void {
     this.dropped(name);
     const key = partitionIdKey(name);
-    const due = this.#removalsDue.get(key) ?? 0;
     // If a role announced this removal, `apply` has already deleted the old role. Any role that is stored now is a newer one.
-    if (due === 0) this.#roles.delete(key);
-    if (due > 1) this.#removalsDue.set(key, due - 1);
-    else this.#removalsDue.delete(key);
+    if (!this.#removalsDue.has(key)) this.#roles.delete(key);
+    addToCount(this.#removalsDue, key, -1);
   }
 
   partitionOf(name: PartitionName): Partition | undefined {
