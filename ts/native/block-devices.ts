@@ -5,9 +5,9 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { tryListDirectory, tryReadText } from './system-files.js';
 
-/** Returns the number of the directory's device as MAJOR:MINOR, such as 259:1, which is its name in /sys/dev/block. */
-export function deviceOf(directory: string): string {
-  const { dev } = statSync(directory);
+/** Returns the number of the file's device as MAJOR:MINOR, such as 259:1, which is its name in /sys/dev/block. */
+export function deviceOf(path: string): string {
+  const { dev } = statSync(path);
   const major = Math.floor(dev / 256) % 4096;
   const minor = (dev % 256) + Math.floor(dev / 2 ** 20) * 256;
   return `${major}:${minor}`;
