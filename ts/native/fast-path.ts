@@ -71,10 +71,6 @@ export class FastPath {
     this.binding = native;
   }
 
-  get forwarding(): NativeForwarding {
-    return this.binding;
-  }
-
   /** Installs the topics' policies, replacing earlier ones. */
   setPolicies(policies: readonly TopicPolicy[]): void {
     const problem = this.binding.setPolicies(policies);
@@ -104,11 +100,6 @@ export class FastPath {
     this.binding.revokeGrants(protocol === 'websocket', number);
   }
 
-  /** Sets whether every produce and fetch needs an allowance. See fast_path/allowances.rs. */
-  requireAllowances(isRequired: boolean): void {
-    this.binding.requireAllowances(isRequired);
-  }
-
   /** Returns the bytes that were left of the previous allowance. A size of 0 removes the allowance. */
   replaceAllowance({ protocol, number }: FastPathConnection, access: 'read' | 'write', size: number): number {
     return this.binding.replaceAllowance(protocol === 'websocket', number, access === 'write', size);
@@ -134,11 +125,6 @@ export class FastPath {
     if (words === null) return undefined;
     const [count = 0, size = 0, hasId = 0] = words;
     return { count, size, hasId: hasId === 1 };
-  }
-
-  /** Number of WebSocket messages in flight on the fast path, across all connections. */
-  get messagesCount(): number {
-    return this.binding.messagesCount;
   }
 
   /**

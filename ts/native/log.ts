@@ -11,7 +11,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { assert } from '@millrace/common/assert';
-import { expiryTimeOf } from '@millrace/common/clock';
+import { type Clock, expiryTimeOf } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { CompactionSettings, TopicSettings } from '../model/config/topic-settings.js';
 import type { Acks, AppendCondition } from '../model/ports.js';
@@ -65,17 +65,7 @@ export type IoName = BindingOpenOptions['io'];
 export type PartitionOperation = Parameters<BindingStore['startOperation']>[2];
 
 /** The log's time source. It is injected so that a simulator can replace it. */
-export interface LogClock {
-  /** For ages and delays. */
-  monotonicMs(): number;
-  /** The wall clock at start plus the monotonic time since, so that a clock jump cannot delete data early. */
-  wallMs(): number;
-  /**
-   * The wall-clock time against which stored timestamps expire. It is negative infinity until a majority of the nodes has
-   * confirmed this node's time, so that a wrong clock deletes nothing.
-   */
-  expiryMs?(): number;
-}
+type LogClock = Omit<Clock, 'after'>;
 
 type Defaulted = 'io' | 'mustExist' | 'quarantineCorrupt';
 

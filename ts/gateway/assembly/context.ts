@@ -101,6 +101,6 @@ export function createContext(settings: GatewaySettings, ports: GatewayPorts): G
 /** The ports that both ends of a proxy connection need. */
 export function proxyPortsOf({ settings, ports, metrics, deadlines }: GatewayContext) {
   const { clock, copy, log, kafka } = ports;
-  const forwarding = { ...kafka.fastPath, native: kafka.fastPath.native.forwarding, wake: kafka.wake };
+  const forwarding = { ...kafka.fastPath, native: kafka.fastPath.native.binding, wake: kafka.wake };
   return { clock, copy, log, forwarding, deadlines, count: metrics.proxy, timeouts: settings.timeouts };
 }

@@ -56,8 +56,8 @@ export class KafkaFastPath {
     this.native = native;
     this.grants = new FastPathGrants(native, ports.authorizer, ports.wake);
     const { quotaEnforcer } = ports;
-    native.requireAllowances(quotaEnforcer.isActive);
-    quotaEnforcer.onChange(() => native.requireAllowances(quotaEnforcer.isActive));
+    native.binding.requireAllowances(quotaEnforcer.isActive);
+    quotaEnforcer.onChange(() => native.binding.requireAllowances(quotaEnforcer.isActive));
     const policyOf = (topic: TopicRoute) => {
       const hasRacks = cluster.view.nodes.some(({ rack }) => rack !== undefined);
       return { ...topicPolicyOf(topic, batchSizeMax), ...(hasRacks && rackPolicyOf(topic, ports.followerReads)) };

@@ -423,7 +423,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   }
 
   get hasRequests(): boolean {
-    return this.#dispatcher.hasRequests || this.#options.fastPath.native.messagesCount > 0;
+    return this.#dispatcher.hasRequests || this.#options.fastPath.native.binding.messagesCount > 0;
   }
 
   stopListening(): void {
