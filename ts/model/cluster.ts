@@ -107,7 +107,7 @@ export interface NewTopic {
   readonly name: string;
   /** Defaults to the broker setting. */
   readonly partitions?: number;
-  readonly replicationFactor?: number;
+  readonly replicationFactor?: number | undefined;
   /** Explicit replica assignment, as an alternative to `partitions` and `replicationFactor`. */
   readonly assignments?: Assignments;
   readonly configs: Readonly<Record<string, string>>;

@@ -22,10 +22,9 @@ import { transactionsTopicSettings } from './transaction-settings.js';
 
 /** Settings of `__audit_log`. They override every default of the cluster that could lose or reject an event. */
 function auditTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
-  const replicationFactor = config['audit.log.replication.factor'];
   return {
     partitions: auditStreams.length,
-    ...(replicationFactor === undefined ? {} : { replicationFactor }),
+    replicationFactor: config['audit.log.replication.factor'],
     configs: {
       'cleanup.policy': 'delete',
       'retention.ms': String(90 * 24 * 3_600_000),

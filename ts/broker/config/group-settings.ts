@@ -37,10 +37,9 @@ export function coordinatorSettings(config: BrokerConfig, batchSizeMax = config[
  * a record must still find the tombstone or marker that follows it.
  */
 export function offsetsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
-  const replicationFactor = config['offsets.topic.replication.factor'];
   return {
     partitions: config['offsets.topic.num.partitions'],
-    ...(replicationFactor === undefined ? {} : { replicationFactor }),
+    replicationFactor: config['offsets.topic.replication.factor'],
     configs: {
       'cleanup.policy': 'compact',
       'delete.retention.ms': '86400000',

@@ -18,10 +18,9 @@ export function transactionSettings(config: BrokerConfig): TransactionSettings {
 
 /** Settings of `__transaction_state`. */
 export function transactionsTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
-  const replicationFactor = config['transaction.state.log.replication.factor'];
   return {
     partitions: config['transaction.state.log.num.partitions'],
-    ...(replicationFactor === undefined ? {} : { replicationFactor }),
+    replicationFactor: config['transaction.state.log.replication.factor'],
     configs: {
       'cleanup.policy': 'compact',
       // A load that has read a record must still find the tombstone that follows it.
