@@ -132,7 +132,7 @@ export function describeDrive(nodeId: number, { path, state }: Pick<DriveReport,
 export function countReplicas(placed: Iterable<ReplicaDrive | undefined>): (driveId: number) => ReplicaCounts {
   const none = { replicasCount: 0, leavingCount: 0, arrivingCount: 0 };
   const counts = new Map<number, typeof none>();
-  const countsOf = (id: number) => counts.get(id) ?? (counts.set(id, { ...none }).get(id) as typeof none);
+  const countsOf = (id: number) => counts.getOrInsertComputed(id, () => ({ ...none }));
   for (const replica of placed) {
     if (replica === undefined) continue;
     countsOf(replica.drive).replicasCount += 1;

@@ -24,12 +24,11 @@ export interface TransactionalProducer extends ProducerIdentity {
 const idSizeMax = 32_767;
 /** Kafka's formats store the epoch in 16 signed bits, but protobuf and JSON can carry more. */
 const producerEpochMax = 32_767;
-const encoder = new TextEncoder();
 
 /** Says why the ID cannot be used. An unpaired surrogate would not survive the round trip through the log. */
 export function transactionalIdProblem(id: string): Failure | undefined {
-  const fits = id.length <= idSizeMax && encoder.encode(id).length <= idSizeMax;
-  if (id !== '' && fits && !/\p{Surrogate}/u.test(id)) return undefined;
+  const fits = id.length <= idSizeMax && Buffer.byteLength(id) <= idSizeMax;
+  if (id !== '' && fits && id.isWellFormed()) return undefined;
   return { error: 'invalid-request', message: `a transactional ID must be 1 to ${idSizeMax} bytes of UTF-8` };
 }
 

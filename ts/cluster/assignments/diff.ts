@@ -5,10 +5,11 @@
 // tells one shard which replicas to create or reconfigure (`host`), and which to delete (`remove`). publisher/publisher.ts sends
 // them.
 
+import { isDeepStrictEqual } from 'node:util';
 import { appendTo } from '@millrace/common/collections';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostedPartition, ShardAssignment } from '../../model/assignment.js';
-import { areSameSettings, compactionOf, keyIndexOf, tieringOf } from '../../model/config/topic-settings.js';
+import { compactionOf, keyIndexOf, tieringOf } from '../../model/config/topic-settings.js';
 import { shardsOfDrive } from '../../model/drives.js';
 import { emptyImage, type Image, type PartitionImage, type TopicImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
@@ -42,7 +43,7 @@ export function assignChanges(
     const topic = after.topics.get(topicId);
     const old = oldTopic && logSettingsOf(before, oldTopic);
     const wanted = topic && logSettingsOf(after, topic);
-    const isReconfigured = old !== undefined && wanted !== undefined && !areSame(old, wanted);
+    const isReconfigured = old !== undefined && wanted !== undefined && !isDeepStrictEqual(old, wanted);
     const local = localShards(layout, topicId);
     const count = Math.max(oldTopic?.partitions.length ?? 0, topic?.partitions.length ?? 0);
     for (let partition = 0; partition < count; partition++) {
@@ -102,14 +103,6 @@ function logSettingsOf({ topicDefaults }: Image, topic: TopicImage): LogSettings
   const compaction = compactionOf(configs, topicDefaults);
   const tiering = tieringOf(configs, topicDefaults);
   return { settings, ...(compaction && { compaction }), ...(tiering && { tiering }), ...(keyIndex && { keyIndex }) };
-}
-
-function areSame(a: LogSettings, b: LogSettings): boolean {
-  return (
-    areSameSettings(a.settings, b.settings) &&
-    a.keyIndex === b.keyIndex &&
-    JSON.stringify([a.compaction, a.tiering]) === JSON.stringify([b.compaction, b.tiering])
-  );
 }
 
 /** One for each shard. A replica on a drive that was not opened has a shard number beyond these, and is assigned nowhere. */

@@ -37,7 +37,7 @@ const copiesByTopic = new WeakMap<TopicImage, readonly Copy[]>();
 /** The throttles of each shard. */
 export function linkThrottles(image: Image, layout: NodeLayout): readonly (readonly LinkThrottle[])[] {
   const copies = [...image.topics.values()]
-    .flatMap(copiesOf)
+    .flatMap((topic) => copiesByTopic.getOrInsertComputed(topic, copiesOf))
     .filter(({ follower }) => image.nodes.get(follower)?.state === 'active');
   const sendShare = sharesOf(image, copies, 'leader');
   const receiveShare = sharesOf(image, copies, 'follower');
@@ -70,8 +70,6 @@ function sharesOf({ nodeConfigs }: Image, copies: readonly Copy[], side: Side): 
 }
 
 function copiesOf(topic: TopicImage): readonly Copy[] {
-  const known = copiesByTopic.get(topic);
-  if (known !== undefined) return known;
   const listsLeader = listedReplicas(topic, 'leader');
   const listsFollower = listedReplicas(topic, 'follower');
   const copies: Copy[] = [];
@@ -85,7 +83,6 @@ function copiesOf(topic: TopicImage): readonly Copy[] {
         copies.push({ topicId: topic.topicId, partition, state, follower, throttle, isListed });
     }
   }
-  copiesByTopic.set(topic, copies);
   return copies;
 }
 

@@ -2,7 +2,7 @@
 // runs it for 10 ms, lets other timers and I/O run, and then resumes it, until the plan is complete.
 
 import type { Clock } from '@millrace/common/clock';
-import type { Stepwise } from '@millrace/common/stepwise';
+import { advance, type Stepwise } from '@millrace/common/stepwise';
 import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';
 import type { Image } from '../metadata/image.js';
 import { type PlanGoal, planCluster } from './cluster-plan.js';
@@ -50,8 +50,7 @@ export class BackgroundPlanner {
   #continue(steps: Stepwise<RebalancePreview>, waiting: readonly OnPlan[]): void {
     if (this.#isStopped) return;
     const endMs = this.#clock.monotonicMs() + sliceMs;
-    let step = steps.next();
-    while (!step.done && this.#clock.monotonicMs() < endMs) step = steps.next();
+    const step = advance(steps, () => this.#clock.monotonicMs() >= endMs);
     if (!step.done) {
       this.#clock.after(1, () => this.#continue(steps, waiting));
       return;

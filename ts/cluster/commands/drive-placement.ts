@@ -102,7 +102,7 @@ export class DriveChanges {
     const { nodeId } = node;
     const { topic, partition, state } = replica;
     const held = (shard: number) => (this.#image.loads.get(nodeId)?.replicas[shard] ?? 0) + this.#added.onShard(nodeId, shard);
-    const { leaders, replicas, shardOf } = this.#talliesOf(topic);
+    const { leaders, replicas, shardOf } = this.#topics.getOrInsertComputed(topic.topicId, () => this.#talliesOf(topic));
     const drives = node.drives?.filter(isAllowed) ?? [];
     const isUneven = new Set(drives.map(({ shardsCount }) => shardsCount)).size > 1;
     const mayMove = isUneven && driveOfReplica(node, state) === undefined && !isInternalTopic(topic.name);
@@ -130,8 +130,6 @@ export class DriveChanges {
   }
 
   #talliesOf({ topicId, partitions }: TopicImage): TopicTallies {
-    const known = this.#topics.get(topicId);
-    if (known !== undefined) return known;
     const tallies = { leaders: new Tally(), replicas: new Tally(), shardOf: shardsOfTopic(topicId) };
     for (const [partition, state] of partitions.entries()) {
       for (const nodeId of state.replicas) {
@@ -142,7 +140,6 @@ export class DriveChanges {
         if (nodeId === state.replicas[0]) tallies.leaders.add(nodeId, shard);
       }
     }
-    this.#topics.set(topicId, tallies);
     return tallies;
   }
 

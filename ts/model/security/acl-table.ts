@@ -88,12 +88,10 @@ function choiceProblem(field: string, value: string, choices: readonly string[])
   return choices.includes(value) ? undefined : `the ${field} is invalid; use one of ${choices.join(', ')}`;
 }
 
-const loneSurrogate = /\p{Surrogate}/u;
-
 function nameProblem(field: string, value: unknown): string | undefined {
   if (typeof value !== 'string' || value === '' || value.length > aclLimits.nameLengthMax)
     return `the ${field} must have 1 to ${aclLimits.nameLengthMax} characters`;
-  return loneSurrogate.test(value) ? `the ${field} is not valid Unicode` : undefined;
+  return value.isWellFormed() ? undefined : `the ${field} is not valid Unicode`;
 }
 
 export function matchesFilter(acl: Acl, filter: AclFilter): boolean {
