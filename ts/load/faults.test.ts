@@ -4,8 +4,9 @@ import { type ClusterEvent, EventLog, longestStalls, type Stall, stallsBeyond } 
 import { loadPage } from './html/page.js';
 import { KafkaDriver } from './kafka-driver.js';
 import { noFindings } from './records.js';
-import { combine, type LoadResult, type MachineResult } from './result.js';
+import { combine, type LoadResult, type MachineResult, type Step } from './result.js';
 import { warningsOf } from './summary.js';
+import { highestSustained } from './sustained-rate.js';
 import { defaultWorkload } from './workload.js';
 
 /** Each view has the nodes that the cluster lists, if it responds, the leader of one partition, and the nodes that refuse. */
@@ -117,4 +118,18 @@ test('an outage leaves a gap in the chart, and a stall is not drawn as one', () 
   const page = loadPage([resultOf({ ...paused, events: downAt(3) })]);
   expect(page).toMatch(/longest outage.*<rect class="outage".*class="stroke blue" d="M[^"M]+M[^"M]+"/s);
   expect(loadPage([resultOf(paused)])).not.toMatch(/longest outage|<rect class="outage"/);
+});
+
+test('a search that sustains no rate names the lowest that it tried, and says how to search below it', async () => {
+  const steps: Step[] = [];
+  const isSustainedAt = async (targetRate: number) => {
+    const isSustained = targetRate <= 500;
+    steps.push({ targetRate, rate: Math.min(targetRate, 500), p99Ms: 1, isSustained });
+    return isSustained;
+  };
+  const search = { p99MsMax: 10, maxRate: await highestSustained(10_000, 2 ** 30, isSustainedAt, 4), steps };
+  const result = { ...resultOf({ shares: [1] }), search };
+  expect(warningsOf(result)).toEqual([expect.stringMatching(/no lower than 625 records\/s.*lower --rate/)]);
+  expect(warningsOf({ ...result, failure: 'it was interrupted' })).toEqual([]);
+  expect(warningsOf({ ...result, search: { ...search, maxRate: 625 } })).toEqual([]);
 });

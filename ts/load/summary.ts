@@ -175,7 +175,7 @@ function overloadText(result: LoadResult): string {
 
 /** What a reader must know before quoting the figures. */
 export function warningsOf(result: LoadResult): readonly string[] {
-  const { generatorBottleneck, records, workload, failure } = result;
+  const { generatorBottleneck, records, workload, failure, search } = result;
   const unsent =
     records.unsent > 0 ? ` The latencies leave out ${counted(records.unsent, 'record')} that could not be sent at all.` : '';
   const [outage] = result.outages;
@@ -194,6 +194,10 @@ export function warningsOf(result: LoadResult): readonly string[] {
     !isRateSustained(result) &&
       failure === undefined &&
       `The target of ${countText(workload.rate)} records/s was not reached.${unsent}`,
+    search?.maxRate === 0 &&
+      failure === undefined &&
+      !hasFindings(result) &&
+      `The search went no lower than ${countText(search.steps.at(-1)?.targetRate ?? 0)} records/s. To find a rate below that, start at a lower --rate.`,
   ];
   return warnings.flatMap((warning) => warning || []);
 }
