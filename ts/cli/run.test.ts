@@ -117,3 +117,12 @@ test('the registry has every command that the files in commands/ export, each on
   expect(exported.filter((command) => !registered.includes(command))).toEqual([]);
   expect(registered).toHaveLength(exported.length);
 });
+
+test.each([
+  ['--public-key', '/no/such.pem', 'cannot read the file of --public-key, /no/such.pem (ENOENT)'],
+  ['--file', '/no/such.json', 'cannot read the file of --file, /no/such.json (ENOENT)'],
+  ['--file', '/dev/null', '/dev/null must hold a JSON object'],
+])('visitor set %s %s is a usage error that names the file', async (option, path, message) => {
+  const result = await millrace('visitor', 'set', 'shop', '--bootstrap', '127.0.0.1:1', option, path);
+  expect(result).toEqual({ reason: 'wrongUsage', out: '', error: `millrace: ${message}\n` });
+});

@@ -5,12 +5,14 @@
 // whose `sub` claim is `ann` may use the keys of `orders` that start with `ann/`. The issuer is an identity provider, or an
 // application's backend that signs tokens itself.
 
-import { readFileSync } from 'node:fs';
+import { isObject, tryParseJson } from '@millrace/common/json';
 import { describeRules } from '@millrace/protocol/security/token-limits';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
+import { readFileOfOption } from '../client/secrets.js';
 import { limitOptions, limitsIn } from '../client/visitor-limits.js';
 import { defineCommand } from '../command.js';
+import { UsageError } from '../usage-error.js';
 
 const name = { name: 'NAME', help: 'name of the rule set' };
 
@@ -34,12 +36,14 @@ export const visitorSet = defineCommand({
   },
   run({ options, positionals: [name = ''] }, terminal) {
     const { issuer, audience: audiences, 'jwks-url': jwksUrl, 'shares-keys-with': sharesKeysWith, file } = options;
-    const publicKeys = options['public-key'].map((path) => readFileSync(path, 'utf8'));
-    const given = Object.entries({ issuer, audiences, jwksUrl, publicKeys, sharesKeysWith, ...limitsIn(options), name });
+    const publicKeys = options['public-key'].map((path) => readFileOfOption('--public-key', path));
+    const fromFile = file ? tryParseJson(readFileOfOption('--file', file)) : {};
+    if (!isObject(fromFile)) throw new UsageError(`${file} must hold a JSON object`);
+    const given = Object.entries({ issuer, audiences, jwksUrl, publicKeys, sharesKeysWith, ...limitsIn(options) });
     // Options that were not given are undefined or empty lists. They are left out, so that they do not override `--file`.
     const fields = Object.fromEntries(given.filter(([, value]) => value !== undefined && Object(value).length !== 0));
     return withClient(options, terminal, async ({ admin }) => {
-      await admin.setVisitorRules({ ...(file && JSON.parse(readFileSync(file, 'utf8'))), ...fields });
+      await admin.setVisitorRules({ ...fromFile, ...fields, name });
       terminal.out(`stored the rule set ${name}; check it with millrace token explain\n`);
       return 'done';
     });
