@@ -9,7 +9,7 @@ import { logLevels } from '../../model/config/log-level.js';
 import { adminAt } from '../client/admin.js';
 import { clientOptions, type GatewayAddress, jsonOption, printResult, tableOptions } from '../client/bootstrap.js';
 import { withAddresses, withClient, withGateway, withNode } from '../client/client-session.js';
-import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
+import { columns, counted, listing, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { probe } from '../client/probe.js';
 import { withProgress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
@@ -312,13 +312,9 @@ export const clusterConnections = defineCommand({
   run({ options }, terminal) {
     return withNode(options, terminal, async (address) => {
       const { connections } = await adminAt(address).listConnections();
-      if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);
-      else if (options.tsv) terminal.out(plainRows(connections.map(toRawRow)));
-      else
-        terminal.out(
-          columns(['address', 'protocol', 'user', 'client', 'in/s', 'out/s', 'blocked for'], connections.map(toDisplayRow)),
-        );
-      return 'done';
+      const heading = ['address', 'protocol', 'user', 'client', 'in/s', 'out/s', 'blocked for'];
+      const rows = options.tsv ? connections.map(toRawRow) : connections.map(toDisplayRow);
+      return printResult(terminal, options, { connections }, () => listing(options, heading, rows));
     });
   },
 });

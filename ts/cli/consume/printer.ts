@@ -1,7 +1,8 @@
-import { nullLength, type RecordScan, readHeaders } from '@millrace/client';
+import type { RecordScan } from '@millrace/client';
 import type { Inspector } from '@millrace/client/internal/registry/inspector';
 import type { Decoded } from '@millrace/client/internal/registry/json-lines';
 import type { RawBatch } from '@millrace/client/low-level';
+import { recordAt } from '@millrace/protocol/records/iterate';
 import { decodeFrames, framesOf } from './decoding.js';
 import type { RecordFormat } from './formats.js';
 import type { Output } from './output.js';
@@ -35,16 +36,9 @@ export class Printer {
   }
 
   #printRecord({ topic, partition }: RawBatch, scan: RecordScan, decoded: Decoded | undefined): void {
-    if (this.#format !== undefined) this.#format(this.#output, { topic, partition, record: recordOf(scan), decoded });
+    if (this.#format !== undefined) this.#format(this.#output, { topic, partition, record: recordAt(scan), decoded });
     else if (decoded?.value !== undefined) this.#output.text(`${decoded.value.json}\n`);
     // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
     else this.#output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));
   }
-}
-
-function recordOf(scan: RecordScan) {
-  const part = (from: number, end: number) => (end === nullLength ? null : scan.bytes.subarray(from, end));
-  const key = part(scan.keyFrom, scan.keyEnd);
-  const value = part(scan.valueFrom, scan.valueEnd);
-  return { offset: scan.offset, timestamp: scan.timestamp, key, value, headers: readHeaders(scan) };
 }

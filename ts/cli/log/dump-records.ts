@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
@@ -37,15 +38,10 @@ function dumpRecord({ offset, timestamp, key, value, headers }: BatchRecord): Du
   return { offset, timestamp, key: dumpBytes(key), value: dumpBytes(value), headers: dumpedHeaders };
 }
 
-const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-
 function dumpBytes(bytes: Uint8Array | null): DumpedBytes {
   if (bytes === null) return null;
-  try {
-    return utf8.decode(bytes);
-  } catch {
-    return { base64: Buffer.from(bytes).toString('base64') };
-  }
+  const buffer = Buffer.from(bytes);
+  return isUtf8(buffer) ? buffer.toString() : { base64: buffer.toString('base64') };
 }
 
 /** The marker of a batch that ends a transaction. */

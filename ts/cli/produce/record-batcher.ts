@@ -82,14 +82,12 @@ export class RecordBatcher {
     const partition = requested ?? (key === null ? this.#stickyPartition : partitionForKey(key, this.#batches.length));
     const open = this.#batches[partition];
     if (open !== undefined && open.size + size <= this.#options.batchSizeMax) return open;
-    if (open === undefined) return this.#open(partition);
     this.#send(partition);
     return this.#open(requested === undefined && key === null ? this.#stickyPartition : partition);
   }
 
   #open(partition: number): BatchWriter {
-    const open = this.#batches[partition];
-    if (open !== undefined) this.#send(partition);
+    this.#send(partition);
     const batch = new BatchWriter();
     this.#batches[partition] = batch;
     this.#timer ??= setTimeout(() => this.flush(), lingerMs);
