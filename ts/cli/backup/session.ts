@@ -13,7 +13,7 @@ import type { ExitReason } from '../../model/exit-codes.js';
 import { type BackupAddress, type BucketConnection, connectBuckets } from '../../services/backup/bucket/connection.js';
 import { Keyring } from '../../services/backup/bucket/encryption.js';
 import { BackupError } from '../../services/backup/errors.js';
-import { type Job, JobProgress } from '../../services/backup/job.js';
+import { firstRetryNotifier, type Job, JobProgress } from '../../services/backup/job.js';
 import { connectAdmin } from '../client/admin.js';
 import type { ClientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
@@ -154,15 +154,6 @@ export function followJob(
       return 'failed';
     }
   });
-}
-
-function firstRetryNotifier(notify: Job['notify']): (error: S3Error | undefined) => void {
-  let hasNotified = false;
-  return (error) => {
-    if (hasNotified || !(error?.isRetriable || error?.kind === 'stalled')) return;
-    hasNotified = true;
-    notify(`retrying: ${error.message}`);
-  };
 }
 
 /** Returns a terminal that clears the progress line before it prints. */

@@ -2,6 +2,7 @@
 // around one `Job`, with the bucket (`store`), the encryption keys, the signal that cancels it, and its progress.
 
 import type { ObjectStore } from '@millrace/common/s3/client';
+import type { S3Error } from '@millrace/common/s3/errors';
 import type { S3Address } from '@millrace/common/s3/settings';
 import type { Keyring } from './bucket/encryption.js';
 
@@ -81,5 +82,15 @@ export function repeatEvery(intervalMs: number, task: () => Promise<unknown>): (
   return async () => {
     clearInterval(timer);
     await running;
+  };
+}
+
+/** Returns a listener for failed S3 requests, which reports the first one that stalls or is retried, and no later ones. */
+export function firstRetryNotifier(notify: Job['notify']): (error: S3Error | undefined) => void {
+  let hasNotified = false;
+  return (error) => {
+    if (hasNotified || !(error?.isRetriable || error?.kind === 'stalled')) return;
+    hasNotified = true;
+    notify(`retrying: ${error.message}`);
   };
 }

@@ -55,10 +55,8 @@ export class Keyring {
   static parse(text: string): Keyring {
     const keys = new Map<string, KeyObject>();
     const advice = 'each line must have 32 random bytes, as `openssl rand -base64 32` prints them';
-    for (const [index, line] of text
-      .split('\n')
-      .map((each) => each.trim())
-      .entries()) {
+    const lines = text.split('\n').map((line) => line.trim());
+    for (const [index, line] of lines.entries()) {
       if (line === '' || line.startsWith('#')) continue;
       const encoding = /^[0-9a-f]{64}$/i.test(line) ? 'hex' : /^[A-Za-z0-9+/]{43}=$/.test(line) ? 'base64' : undefined;
       if (encoding === undefined) throw new KeyError(`line ${index + 1} of the file with the backup keys is invalid; ${advice}`);

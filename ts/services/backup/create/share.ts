@@ -18,7 +18,7 @@ import { type Commit, commitOf } from '../commits.js';
 import { type FailureReason, reasonOf } from '../errors.js';
 import { forEachConcurrently, type Job, JobProgress, repeatEvery } from '../job.js';
 import { type CopyRequest, type CopyState, PartitionCopy, type SourcePartition } from './partition-copy.js';
-import { Uploader } from './uploader.js';
+import { type Destination, Uploader } from './uploader.js';
 
 export interface CopyTask {
   readonly source: SourcePartition;
@@ -31,12 +31,7 @@ export interface CopyTask {
   readonly markersFrom?: number | undefined;
 }
 
-export interface Share {
-  readonly runId: string;
-  /** Unique within the run. */
-  readonly number: number;
-  /** The key that encrypts the run, if it is encrypted. */
-  readonly keyId: string | undefined;
+export interface Share extends Destination {
   readonly tasks: readonly CopyTask[];
 }
 

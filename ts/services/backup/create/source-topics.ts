@@ -3,16 +3,12 @@
 import type { Admin, PartitionUsage, TopicConfig, TopicDescription } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { auditTopic, isInternalTopic, offsetsTopic, scheduleTopic } from '@millrace/protocol/internal-topics';
-import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import { schemasTopic } from '../../../model/schema-registry.js';
+import type { TopicBackup } from '../bucket/manifest.js';
 import { type ClusterClient, isTopicGone } from '../cluster-client.js';
 import { forEachConcurrently } from '../job.js';
 
-export interface SourceTopic {
-  readonly name: string;
-  readonly topicId: string;
-  readonly replicationFactor: number;
-  readonly configs: TopicConfigs;
+export interface SourceTopic extends Omit<TopicBackup, 'partitions'> {
   readonly isCompacted: boolean;
   readonly deleteRetentionMs: number;
   /** Both are indexed by partition. */

@@ -12,10 +12,12 @@ import { encodePage, type Page, placeOf, type StoredPart } from '../bucket/pages
 import { type Chunk, chunkSizeTarget, type StoredChunk } from '../chunk.js';
 import type { Job } from '../job.js';
 
-/** Names the objects of one uploader, and the key that encrypts them. */
-interface Destination {
+/** Names the objects of one uploader, and their key. */
+export interface Destination {
   readonly runId: string;
+  /** Unique within the run. */
   readonly number: number;
+  /** The key that encrypts the run, if it is encrypted. */
   readonly keyId: string | undefined;
 }
 

@@ -22,7 +22,7 @@ import { ClusterClient } from '../cluster-client.js';
 import { createBackup } from '../create/create.js';
 import { type ReportRequest, type Share, type ShareApi, type ShareReport, Shares } from '../create/share.js';
 import type { ClusterTier } from '../create/tiered-records.js';
-import { type Job, JobProgress } from '../job.js';
+import { firstRetryNotifier, type Job, JobProgress } from '../job.js';
 import { restoreBackup } from '../restore/restore.js';
 import type { JobControl, JobResults } from './jobs.js';
 
@@ -125,12 +125,10 @@ export class NodeEngine implements ShareService {
     const { 'backup.encryption.key.file': keyFile, 'remote-storage': url, 'remote-storage-endpoint': endpoint } = config;
     const keyring = keyFile === undefined ? undefined : await Keyring.read(keyFile);
     setMaxListeners(0, control.signal);
-    let hasNotified = false;
+    const notifyOfRetry = firstRetryNotifier(control.notify);
     const onError = (error: S3Error) => {
       metrics.counter('requestErrors', s3ErrorKinds.indexOf(error.kind)).add();
-      if (hasNotified || !(error.isRetriable || error.kind === 'stalled')) return;
-      hasNotified = true;
-      control.notify(`retrying: ${error.message}`);
+      notifyOfRetry(error);
     };
     const wallMs = () => clock.wallMs();
     const options = { wallMs, onStall: onError, onAttempt: (_: string, error: S3Error | undefined) => error && onError(error) };
