@@ -170,9 +170,7 @@ export class KafkaWriter implements Writer {
   }
 
   #broker(address: string): Broker {
-    const broker = this.#brokers.get(address) ?? { address, connection: undefined, requestsCount: 0, ready: new Set() };
-    this.#brokers.set(address, broker);
-    return broker;
+    return this.#brokers.getOrInsert(address, { address, connection: undefined, requestsCount: 0, ready: new Set() });
   }
 
   #connection(broker: Broker): SourceConnection {

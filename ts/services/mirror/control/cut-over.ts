@@ -28,13 +28,8 @@ export interface Progress {
 }
 
 /** One thing that makes a cut-over unsafe. */
-export interface Finding {
+export interface Finding extends Omit<MirrorProblem, 'kind'> {
   readonly reason: CutOverReason;
-  readonly topic?: string | undefined;
-  readonly partition?: number | undefined;
-  /** The schema subject that the message is about. */
-  readonly subject?: string | undefined;
-  readonly message: string;
 }
 
 /** The result of comparing one kind of state, such as ACLs, with the source. */

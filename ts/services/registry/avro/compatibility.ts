@@ -42,23 +42,17 @@ function isValueOf(type: AvroType, value: Json | undefined, budget: SchemaBudget
     case 'array':
       return Array.isArray(value) && value.every((item) => fits(type.element, item));
     case 'map':
-      return value instanceof Map && every(value.values(), (item) => fits(type.element, item));
+      return value instanceof Map && value.values().every((item) => fits(type.element, item));
     case 'record':
       return (
         value instanceof Map &&
-        every(type.fields.values(), (field) =>
-          fits(field.type, value.has(field.name) ? value.get(field.name) : field.attributes.get('default')),
-        )
+        type.fields
+          .values()
+          .every((field) => fits(field.type, value.has(field.name) ? value.get(field.name) : field.attributes.get('default')))
       );
     default:
       return typeof value === 'string';
   }
-}
-
-/** Avoids a copy of the items, which the budget would not count. */
-function every<T>(items: Iterable<T>, isValid: (item: T) => boolean): boolean {
-  for (const item of items) if (!isValid(item)) return false;
-  return true;
 }
 
 type Found = readonly Incompatibility[];
