@@ -9,15 +9,9 @@ use super::shared_memory::SharedMemory;
 use super::wakeup::BindingDoorbell;
 use super::{guarded, guarded_result};
 use crate::io::prefer_large_pages;
-use crate::ring::{ClaimError, RingError, RingMemory, RingReader, RingWriter, layout};
+use crate::ring::{ClaimError, RingError, RingMemory, RingReader, RingWriter};
 use napi::bindgen_prelude::{BigInt, Either, Uint8Array};
 use napi_derive::napi;
-
-/// Returns every layout constant by name as JSON, so that tests can compare them with ts/rpc/ring/layout.ts.
-#[napi]
-pub fn describe_ring_layout() -> String {
-    guarded(layout::describe_as_json)
-}
 
 /// Initialises a ring inside `memory`, which must be larger than the ring by the alignment slack in layout.rs. Returns the
 /// ring's byte offset, or an error message. Call once, before the memory is touched or shared with another thread.
@@ -135,11 +129,6 @@ impl BindingRingReader {
     pub fn is_drained(&mut self) -> bool {
         guarded(|| self.reader.is_drained())
     }
-
-    #[napi]
-    pub fn close(&mut self) {
-        guarded(|| self.reader.close());
-    }
 }
 
 /// The producer of a ring. The caller keeps the ring's memory alive.
@@ -196,16 +185,5 @@ impl BindingRingWriter {
     #[napi]
     pub fn stop_waiting(&mut self) {
         guarded(|| self.writer.stop_waiting());
-    }
-
-    /// Claims a slot and aborts it, leaving a hole. Returns false if the claim fails.
-    #[napi]
-    pub fn leave_hole(&mut self, size: u32) -> bool {
-        guarded(|| self.writer.claim(size as usize).map(|claim| self.writer.abort(claim)).is_ok())
-    }
-
-    #[napi]
-    pub fn end(&mut self) {
-        guarded(|| self.writer.end());
     }
 }

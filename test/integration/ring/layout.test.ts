@@ -1,14 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { layout, slotSize } from '../../../ts/rpc/ring/layout.js';
-import { describeRingLayout } from './native-ends.js';
 
 const golden = JSON.parse(readFileSync(new URL('../../fixtures/ring-layout.json', import.meta.url), 'utf8'));
 const own = Object.fromEntries(Object.entries(layout).map(([name, value]) => [name, String(value)]));
 
-it('the layout is the same in TypeScript, in Rust and in the golden file', () => {
+// native/src/ring/layout.rs compares Rust's layout with the same file.
+it('the layout is the same in TypeScript and in the golden file', () => {
   expect(own).toEqual(golden);
-  expect(describeRingLayout()).toEqual(golden);
 });
 
 it('rounds slots up to the alignment', () => {

@@ -7,11 +7,6 @@ import type { Doorbell } from '../../../ts/rpc/ring/wakeup.js';
 
 export const noDoorbell: Doorbell = { ring: () => undefined };
 
-/** Every constant of the native ring layout, by name. */
-export function describeRingLayout(): Readonly<Record<string, string>> {
-  return JSON.parse(loadAddon().describeRingLayout());
-}
-
 /** Records that the ring's producer has exited, so its unpublished slots will never be published. */
 export function declareProducerDead(memory: Uint8Array): void {
   orThrow(loadAddon().declareRingProducerDead(memory));

@@ -30,7 +30,8 @@ interface Taken {
 interface Direction {
   /** Returns false if the payload does not fit now. */
   put(requestId: number, payload: Uint8Array): boolean;
-  hole(size: number): void;
+  /** The addon does not export a call that aborts a claim. */
+  hole?(size: number): void;
   take(): Taken | undefined;
   free(): void;
 }
@@ -40,7 +41,7 @@ function run(ring: Direction, plan: readonly { readonly do: string; readonly siz
   for (const [requestId, { do: action, size: wanted = 0 }] of plan.entries()) {
     if (action === 'put') {
       if (ring.put(requestId, pattern(wanted, requestId))) sent.push({ requestId, size: wanted });
-    } else if (action === 'hole') ring.hole(wanted);
+    } else if (action === 'hole') ring.hole?.(wanted);
     else if (action === 'take') takeOne(ring, sent);
     else ring.free();
   }
@@ -98,7 +99,6 @@ function fromRust(first: bigint): Direction {
       expect(error === 'too-large').toBe(payload.length > capacity / 4);
       return typeof error === 'boolean';
     },
-    hole: (payloadSize) => writer.leaveHole(payloadSize),
     take() {
       const slot = reader.next();
       return slot && { ...slot, payload: reader.data.slice(slot.offset, slot.offset + slot.size) };
@@ -135,22 +135,18 @@ it('both writers reject the same claims', async () => {
 });
 
 it('both readers are drained when the producer ends or is declared dead', () => {
-  const memories = [newRing(), newRing(), newRing()] as const;
+  const memories = [newRing(), newRing()] as const;
   new RingWriter(memories[0], noDoorbell).end();
-  attachRingWriter(ringBytes(memories[1])).end();
-  declareProducerDead(ringBytes(memories[2]));
+  declareProducerDead(ringBytes(memories[1]));
   for (const memory of memories) {
     expect(attachRingReader(ringBytes(memory)).isDrained()).toBe(true);
     expect(new RingReader(memory, noDoorbell).isDrained()).toBe(true);
   }
 });
 
-it('both writers reject claims after either reader closes', () => {
-  const memories = [newRing(), newRing()] as const;
-  new RingReader(memories[0], noDoorbell).close();
-  attachRingReader(ringBytes(memories[1])).close();
-  for (const memory of memories) {
-    expect(new RingWriter(memory, noDoorbell).claim(1)).toBe(claimError.closed);
-    expect(attachRingWriter(ringBytes(memory)).put(0, 0, 0, new Uint8Array(1))).toBe('closed');
-  }
+it('both writers reject claims after the reader closes', () => {
+  const memory = newRing();
+  new RingReader(memory, noDoorbell).close();
+  expect(new RingWriter(memory, noDoorbell).claim(1)).toBe(claimError.closed);
+  expect(attachRingWriter(ringBytes(memory)).put(0, 0, 0, new Uint8Array(1))).toBe('closed');
 });

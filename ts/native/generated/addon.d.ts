@@ -51,8 +51,6 @@ export interface Addon {
   describeLogCodes(): string
   /** Returns both code lists as JSON, so that tests can compare them with those in ts/native. */
   describeNetCodes(): string
-  /** Returns every layout constant by name as JSON, so that tests can compare them with ts/rpc/ring/layout.ts. */
-  describeRingLayout(): string
   /** Closes the connections that wait to be accepted on these ports and, with `includes_accepted`, shuts down all others. */
   disconnectClients(ports: ReadonlyArray<number>, includesAccepted: boolean): void
   /** Returns free and total space. Costs one system call, so a node can poll it. */
@@ -713,7 +711,6 @@ export interface BindingRingReader {
   beforeSleep(): boolean
   awake(): void
   isDrained(): boolean
-  close(): void
 }
 
 /** The producer of a ring. The caller keeps the ring's memory alive. */
@@ -724,9 +721,6 @@ export interface BindingRingWriter {
    */
   put(target: number, flags: number, requestId: number, payload: Uint8Array, prefix?: number | undefined | null): boolean | 'would-block' | 'too-large' | 'closed'
   stopWaiting(): void
-  /** Claims a slot and aborts it, leaving a hole. Returns false if the claim fails. */
-  leaveHole(size: number): boolean
-  end(): void
 }
 
 export interface BindingScan {
