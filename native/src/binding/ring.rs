@@ -39,23 +39,6 @@ pub fn initialise_ring(
     })
 }
 
-/// Called by the supervisor when the worker that produced into the ring has exited.
-#[napi]
-pub fn declare_ring_producer_dead(memory: SharedMemory) -> Option<String> {
-    with_ring(memory, |ring| ring.declare_producer_dead())
-}
-
-/// Called by the supervisor when a worker that held a lease on the ring has exited.
-#[napi]
-pub fn drop_dead_ring_lease(memory: SharedMemory, index: u32) -> Option<String> {
-    with_ring(memory, |ring| ring.drop_dead_lease(index as usize))
-}
-
-fn with_ring(memory: SharedMemory, work: impl FnOnce(RingMemory)) -> Option<String> {
-    // SAFETY: the ring is used only during this call.
-    guarded(|| unsafe { RingMemory::attach(memory.pointer(), memory.size()) }.map(work).err().map(|error| error.to_string()))
-}
-
 #[napi(object)]
 pub struct BindingSlot {
     pub position: BigInt,

@@ -55,11 +55,6 @@ struct ReadWord {
     read_position: AtomicU64,
 }
 
-#[repr(C, align(128))]
-struct SupervisorWords {
-    producer_dead: AtomicU32,
-}
-
 #[repr(C, align(64))]
 struct LeaseWord {
     position: AtomicU64,
@@ -83,7 +78,6 @@ pub struct Header {
     consumer: ConsumerWords,
     floor: FloorWord,
     read: ReadWord,
-    supervisor: SupervisorWords,
     /// The producers' lock. A Rust mutex works here, because only native code uses it and all threads are in one process.
     claims: Mutex<Claims>,
     leases: LeaseWords,
@@ -123,7 +117,6 @@ impl Header {
             consumer: ConsumerWords { head: AtomicU64::new(head), sleeping: AtomicU32::new(0), closed: AtomicU32::new(0) },
             floor: FloorWord { floor: AtomicU64::new(head) },
             read: ReadWord { read_position: AtomicU64::new(start) },
-            supervisor: SupervisorWords { producer_dead: AtomicU32::new(0) },
             claims: Mutex::new(Claims::new()),
             leases: LeaseWords { words: std::array::from_fn(|_| LeaseWord { position: AtomicU64::new(LEASE_NONE) }) },
         }
@@ -226,16 +219,9 @@ impl Header {
         self.read.read_position.load(Ordering::Acquire)
     }
 
-    /// Whether the producer has ended or died, so that nothing more will be published.
-    pub fn is_producer_gone(&self) -> bool {
-        self.producer.ended.load(Ordering::Acquire) != 0 || self.supervisor.producer_dead.load(Ordering::Acquire) != 0
-    }
-
-    // Supervisor.
-
-    /// May only be called after the producer's thread has exited.
-    pub fn declare_producer_dead(&self) {
-        self.supervisor.producer_dead.store(1, Ordering::Release);
+    /// Whether the producer has ended, so that nothing more will be published.
+    pub fn has_ended(&self) -> bool {
+        self.producer.ended.load(Ordering::Acquire) != 0
     }
 
     // Readers. Each has its own lease word.
@@ -257,16 +243,12 @@ impl Header {
         Ok(())
     }
 
-    /// Moves a lease forward. The old position already protects the new one, so the floor need not be checked.
+    /// Moves a lease forward, or releases it by moving it to `LEASE_NONE`. The old position already protects the new one, so the
+    /// floor need not be checked. Returns true if the owner's doorbell must be rung, because it sleeps while a producer waits.
     pub fn move_lease(&self, index: usize, position: u64, fence: impl Fn()) -> bool {
         self.leases.words[index].position.store(position, Ordering::Release);
         fence();
         self.must_wake_owner()
-    }
-
-    /// Returns true if the producer is waiting and the owner is asleep, so that the owner's doorbell must be rung.
-    pub fn release_lease(&self, index: usize, fence: impl Fn()) -> bool {
-        self.move_lease(index, LEASE_NONE, fence)
     }
 
     fn must_wake_owner(&self) -> bool {
@@ -274,7 +256,7 @@ impl Header {
     }
 
     /// Byte offsets of the header words, named as in layout.rs.
-    pub fn describe() -> [(&'static str, u64); 14] {
+    pub fn describe() -> [(&'static str, u64); 13] {
         [
             ("wordMagic", offset_of!(Self, identity.magic)),
             ("wordFormat", offset_of!(Self, identity.format)),
@@ -288,7 +270,6 @@ impl Header {
             ("wordClosed", offset_of!(Self, consumer.closed)),
             ("wordFloor", offset_of!(Self, floor.floor)),
             ("wordReadPosition", offset_of!(Self, read.read_position)),
-            ("wordProducerDead", offset_of!(Self, supervisor.producer_dead)),
             ("wordLeases", offset_of!(Self, leases)),
         ]
         .map(|(name, offset)| (name, offset as u64))

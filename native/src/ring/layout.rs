@@ -19,15 +19,13 @@
 //!   268   closed            4    consumer       producer     1: claims are rejected
 //!   384   floor             8    consumer       readers      no new lease can be taken below it
 //!   512   read_position     8    consumer       inspection   everything below was read; a new consumer resumes here
-//!   640   producer_dead     4    supervisor     consumer     1: the producer's thread exited without `ended`
-//!   768   claims                 native producers, under a lock that also covers their other words
+//!   640   claims                 native producers, under a lock that also covers their other words
 //!  4096   lease[0..64]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
 //!  8192   data              capacity
 //! ```
 //!
 //! Words with different writers are at least 64 bytes apart, and most are 128 apart because CPUs prefetch pairs of cache
-//! lines. This avoids false sharing. The consumer is also the ring's owner: the shard thread. The supervisor is the thread
-//! that started the producer's thread and is notified when it exits.
+//! lines. This avoids false sharing. The consumer is also the ring's owner: the shard thread.
 //!
 //! A position is a 64-bit count of bytes since the ring was created, and is never reused. Its offset in the data area is the
 //! position modulo the capacity. At all times `head <= floor <= read_position <= tail <= head + capacity`.

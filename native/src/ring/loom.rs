@@ -10,7 +10,7 @@
 //! The head follows the floor unless a reader's lease holds it back, and the producer may overwrite what is below the head.
 
 use super::header::{Header, Identity};
-use super::layout::{FORMAT, MAGIC};
+use super::layout::{FORMAT, LEASE_NONE, MAGIC};
 use super::sync::full_fence;
 use ::loom::cell::UnsafeCell;
 use ::loom::sync::Arc;
@@ -65,7 +65,7 @@ fn publish_release_lease(owner: Fence, reader: Fence) {
         let lease = thread::spawn(move || {
             if lease.header.acquire_lease(0, 0, || reader.run()).is_ok() {
                 lease.slot.with(|slot| assert_eq!(unsafe { *slot }, OLD));
-                lease.header.release_lease(0, full_fence);
+                lease.header.move_lease(0, LEASE_NONE, full_fence);
             }
         });
         ring.slot.with(|slot| assert_eq!(unsafe { *slot }, OLD));
@@ -139,7 +139,7 @@ fn space(owner: Fence, producer: Fence, reader: Fence) {
             (fits, !fits && waiting.header.is_consumer_asleep())
         });
         let lease = Arc::clone(&ring);
-        let lease = thread::spawn(move || lease.header.release_lease(0, || reader.run()));
+        let lease = thread::spawn(move || lease.header.move_lease(0, LEASE_NONE, || reader.run()));
         ring.header.prepare_to_sleep(|| owner.run());
         let reclaimed = ring.header.reclaim(SLOT, || owner.run());
 

@@ -5,7 +5,6 @@
 use super::RingError;
 use super::header::{Header, Identity};
 use super::layout::{CAPACITY_MAX, FORMAT, HEADER_SIZE, MAGIC, SLOT_HEADER_SIZE, SlotHeader, THREADS_MAX, is_valid_capacity};
-use super::sync::full_fence;
 use crate::io::{BLOCK_SIZE, SharedSlice};
 
 /// A handle to a ring's shared memory, giving access to the header words and to raw bytes by position. The data area is
@@ -75,17 +74,6 @@ impl RingMemory {
         // SAFETY: the data area follows the header and lies within the checked range.
         let data = unsafe { SharedSlice::from_raw(memory.add(HEADER_SIZE), identity.capacity as u32) };
         Ok(Self { header, data, capacity: identity.capacity })
-    }
-
-    /// Called by the supervisor after the producer's thread has exited. Its unpublished claims are abandoned.
-    pub fn declare_producer_dead(&self) {
-        self.header().declare_producer_dead();
-    }
-
-    /// Called by the supervisor after a reader's thread has exited, to release its lease. Takes effect at the owner's next
-    /// reclaim.
-    pub fn drop_dead_lease(&self, index: usize) {
-        self.header().release_lease(index, full_fence);
     }
 
     #[must_use]

@@ -181,9 +181,9 @@ impl RingReader {
         self.producers.iter().for_each(|producer| producer.ring());
     }
 
-    /// Whether the producer has ended or died and every slot it published has been read.
+    /// Whether the producer has ended and every slot it published has been read.
     pub fn is_drained(&mut self) -> bool {
-        self.header().is_producer_gone() && !self.has_more()
+        self.header().has_ended() && !self.has_more()
     }
 
     /// The position below which the producer may reuse memory.

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { Lease } from '../../../ts/rpc/ring/lease.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
 import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
-import { attachRingReader, dropDeadLease, noDoorbell } from './native-ends.js';
+import { attachRingReader, noDoorbell } from './native-ends.js';
 import { capacity, counter, newRing } from './rings.js';
 
 /** A full ring of four slots, all read but none freed. */
@@ -55,14 +55,6 @@ it('releasing a lease wakes the sleeping owner if a producer is waiting', () => 
   expect(bell.count).toBe(1);
   lease.release();
   expect(bell.count).toBe(2);
-});
-
-it('the supervisor can drop the lease of a dead thread', () => {
-  const { memory, reader, positions } = fullRing();
-  new Lease(memory, 0, noDoorbell).acquire(positions[0]);
-  dropDeadLease(ringBytes(memory), 0);
-  reader.advanceFloor(reader.readPosition());
-  expect(reader.head()).toBe(BigInt(capacity));
 });
 
 it('misusing a lease throws', () => {

@@ -7,16 +7,6 @@ import type { Doorbell } from '../../../ts/rpc/ring/wakeup.js';
 
 export const noDoorbell: Doorbell = { ring: () => undefined };
 
-/** Records that the ring's producer has exited, so its unpublished slots will never be published. */
-export function declareProducerDead(memory: Uint8Array): void {
-  orThrow(loadAddon().declareRingProducerDead(memory));
-}
-
-/** Releases the lease of a worker that has exited. */
-export function dropDeadLease(memory: Uint8Array, index: number): void {
-  orThrow(loadAddon().dropDeadRingLease(memory, index));
-}
-
 /** The native consumer of a ring. Keeps the memory alive, because native code holds only its address. */
 export function attachRingReader(memory: Uint8Array, producer?: BindingDoorbell): BindingRingReader {
   return Object.assign(orThrow(loadAddon().attachRingReader(memory, producer)), { memory });

@@ -3,7 +3,7 @@ import { MessageChannel, type Transferable, Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
 import { createDoorbell } from '../../../ts/native/wakeup.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
-import { attachRingReader, declareProducerDead } from './native-ends.js';
+import { attachRingReader } from './native-ends.js';
 import { capacity, newRing, pattern } from './rings.js';
 
 const dist = new URL('../../../dist/', import.meta.url).href;
@@ -50,7 +50,5 @@ it('the ring stays readable when its producer is terminated with an open claim',
     expect(Buffer.compare(slot?.payload ?? new Uint8Array(), pattern(100, requestId))).toBe(0);
   }
   expect([ring.next(), ring.isDrained()]).toEqual([null, false]);
-  declareProducerDead(ringBytes(memory));
-  expect([ring.next(), ring.isDrained()]).toEqual([null, true]);
   expect(ring.readPosition() < BigInt(capacity)).toBe(true);
 });

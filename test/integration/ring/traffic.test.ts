@@ -4,7 +4,7 @@ import { attachRingWriter } from '../../../ts/native/ring.js';
 import { ringBytes } from '../../../ts/rpc/ring/memory.js';
 import { RingReader } from '../../../ts/rpc/ring/reader.js';
 import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
-import { attachRingReader, declareProducerDead, noDoorbell } from './native-ends.js';
+import { attachRingReader, noDoorbell } from './native-ends.js';
 import { capacity, newRing, pattern } from './rings.js';
 
 // Sends the same random traffic from TypeScript to Rust and back, to check that both implementations agree.
@@ -134,14 +134,11 @@ it('both writers reject the same claims', async () => {
   );
 });
 
-it('both readers are drained when the producer ends or is declared dead', () => {
-  const memories = [newRing(), newRing()] as const;
-  new RingWriter(memories[0], noDoorbell).end();
-  declareProducerDead(ringBytes(memories[1]));
-  for (const memory of memories) {
-    expect(attachRingReader(ringBytes(memory)).isDrained()).toBe(true);
-    expect(new RingReader(memory, noDoorbell).isDrained()).toBe(true);
-  }
+it('both readers are drained when the producer ends', () => {
+  const memory = newRing();
+  new RingWriter(memory, noDoorbell).end();
+  expect(attachRingReader(ringBytes(memory)).isDrained()).toBe(true);
+  expect(new RingReader(memory, noDoorbell).isDrained()).toBe(true);
 });
 
 it('both writers reject claims after the reader closes', () => {

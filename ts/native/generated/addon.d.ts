@@ -36,8 +36,6 @@ export interface Addon {
   createDoorbell(): BindingDoorbell | string
   /** Returns an error message if the files are unusable. */
   createTlsCredentials(files: PemFiles, allowsTls12: boolean): BindingTlsCredentials | string
-  /** Called by the supervisor when the worker that produced into the ring has exited. */
-  declareRingProducerDead(memory: SharedMemory): string | null
   /** Returns the uncompressed records of a whole batch. Fails if they exceed `size_max` bytes. */
   decompressRecords(batch: Uint8Array, sizeMax: number): Uint8Array | Failure
   /** Like `decompress_records`, but runs in libuv's thread pool. Resolves to null if the records exceed `size_max` bytes. */
@@ -55,8 +53,6 @@ export interface Addon {
   disconnectClients(ports: ReadonlyArray<number>, includesAccepted: boolean): void
   /** Returns free and total space. Costs one system call, so a node can poll it. */
   diskSpace(path: string): BindingSpace
-  /** Called by the supervisor when a worker that held a lease on the ring has exited. */
-  dropDeadRingLease(memory: SharedMemory, index: number): string | null
   /** Duplicates a file descriptor. Returns `None` if the process has run out of them. */
   duplicateDescriptor(descriptor: number): number | null
   /** Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment. */

@@ -21,8 +21,7 @@
 //   268   closed            4    consumer       producer     1: claims are rejected
 //   384   floor             8    consumer       readers      no new lease can be taken below it
 //   512   read position     8    consumer       inspection   everything below it has been read
-//   640   producer dead     4    supervisor     consumer     1: the producer's thread exited without `ended`
-//   768   claims                 native producers, under a lock that also covers their other words
+//   640   claims                 native producers, under a lock that also covers their other words
 //  4096   lease[0..64]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
 //  8192   data              capacity
 // ```
@@ -66,7 +65,6 @@ export const layout = {
   wordClosed: 268,
   wordFloor: 384,
   wordReadPosition: 512,
-  wordProducerDead: 640,
   wordLeases: 4096,
 } as const;
 

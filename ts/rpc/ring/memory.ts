@@ -87,7 +87,6 @@ export const word = {
   closed: layout.wordClosed / 4,
   floor: layout.wordFloor / 8,
   readPosition: layout.wordReadPosition / 8,
-  producerDead: layout.wordProducerDead / 4,
   leaseCount: layout.wordLeaseCount / 4,
   leases: layout.wordLeases / 8,
 } as const;

@@ -92,11 +92,9 @@ export class RingReader {
     this.#producer.ring();
   }
 
-  /** Whether the producer has ended or died and everything it published has been read. */
+  /** Whether the producer has ended and everything it published has been read. */
   isDrained(): boolean {
-    const { flags } = this.#views;
-    const isGone = Atomics.load(flags, word.ended) !== 0 || Atomics.load(flags, word.producerDead) !== 0;
-    return isGone && !this.#hasMore();
+    return Atomics.load(this.#views.flags, word.ended) !== 0 && !this.#hasMore();
   }
 
   #hasMore(): boolean {

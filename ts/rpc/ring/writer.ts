@@ -24,7 +24,7 @@ export const claimError = {
  * A claim is just the byte offset of its payload in `data`, so claiming allocates nothing. Claims are taken in ring order
  * and may be published or aborted in any order. The slot headers record which are still open.
  *
- * Used by a single thread, until `end` or until the supervisor declares that thread dead.
+ * Used by a single thread, until `end`.
  */
 export class RingWriter {
   /** The data area. Between claim and publish, this thread owns the claimed bytes. */

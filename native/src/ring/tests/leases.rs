@@ -82,17 +82,6 @@ fn dropping_a_holder_releases_its_lease() {
 }
 
 #[test]
-fn supervisor_releases_the_lease_of_a_dead_reader() {
-    let (mut writer, mut reader, mut leases) = ring(1);
-    fill_ring(&mut writer, &mut reader);
-    leases[0].acquire(0).unwrap();
-    std::mem::forget(leases);
-    writer.memory().drop_dead_lease(0);
-    free_all(&mut reader);
-    assert_eq!(reader.head(), CAPACITY as u64);
-}
-
-#[test]
 fn release_wakes_the_sleeping_owner_only_if_the_producer_is_waiting() {
     let owner = Arc::new(Doorbell::new().unwrap());
     let producer = Arc::new(Doorbell::new().unwrap());

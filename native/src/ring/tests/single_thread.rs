@@ -297,13 +297,10 @@ fn ring_stays_readable_when_the_producer_dies_mid_claim() {
     let _open = writer.claim(100).unwrap();
     let later = writer.claim(100).unwrap();
     writer.publish(later, 0, 0, 2);
-    let memory = writer.memory().clone();
     drop(writer);
     assert_eq!(take(&mut reader), Some(1));
     assert_eq!(take(&mut reader), None);
-    assert!(!reader.is_drained(), "the producer has not been declared dead yet");
-    memory.declare_producer_dead();
-    assert!(reader.is_drained());
+    assert!(!reader.is_drained(), "the producer has not ended");
     assert_eq!(reader.read_position(), 64);
 }
 
