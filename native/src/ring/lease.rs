@@ -23,7 +23,6 @@ pub struct LeaseHolder {
     held: Option<u64>,
     /// The value of the lease word before this holder acquired it.
     outer: u64,
-    acquire_count: u64,
     owner: Option<Arc<Doorbell>>,
 }
 
@@ -41,7 +40,7 @@ impl LeaseHolder {
         if index >= memory.lease_count() {
             return Err(RingError::BadLease);
         }
-        Ok(Self { memory, index, held: None, outer: LEASE_NONE, acquire_count: 0, owner: None })
+        Ok(Self { memory, index, held: None, outer: LEASE_NONE, owner: None })
     }
 
     /// Sets the owner's doorbell. It is rung when this lease frees memory while the producer is waiting and the owner is asleep.
@@ -52,13 +51,7 @@ impl LeaseHolder {
     }
 
     /// Protects everything from the slot at `position` onwards. The caller must know, from a message, that the slot was
-    /// published.
-    pub fn acquire(&mut self, position: u64) -> Result<(), BelowFloor> {
-        assert!(self.held.is_none(), "cannot acquire a lease that is already held; move or release it");
-        self.extend_to(position)
-    }
-
-    /// Like `acquire`, but the lease may already be held. If it fails, what was protected stays protected.
+    /// published. The lease may already be held. If this fails, what was protected stays protected.
     pub fn extend_to(&mut self, position: u64) -> Result<(), BelowFloor> {
         let protected = self.memory.header().lease(self.index);
         if self.held.is_none() {
@@ -68,7 +61,6 @@ impl LeaseHolder {
             self.held = Some(protected);
             return Ok(());
         }
-        self.acquire_count += 1;
         match self.memory.header().acquire_lease(self.index, position, full_fence) {
             Ok(()) => {
                 self.held = Some(position);
@@ -110,12 +102,6 @@ impl LeaseHolder {
     pub fn slice_at(&self, position: u64, size: usize) -> crate::io::SharedSlice {
         assert!(self.held.is_some_and(|held| held <= position), "position {position} is not covered by the lease");
         self.memory.slice_at(position, size)
-    }
-
-    /// Number of acquire attempts. The benchmark reports it per megabyte.
-    #[must_use]
-    pub fn acquire_count(&self) -> u64 {
-        self.acquire_count
     }
 
     fn ring_if(&self, must_wake_owner: bool) {

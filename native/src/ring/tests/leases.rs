@@ -19,8 +19,8 @@ fn fill_ring(writer: &mut RingWriter, reader: &mut RingReader) {
 fn head_stops_at_the_oldest_lease() {
     let (mut writer, mut reader, mut leases) = ring(2);
     fill_ring(&mut writer, &mut reader);
-    leases[0].acquire(2 * CAPACITY as u64 / 4).unwrap();
-    leases[1].acquire(CAPACITY as u64 / 4).unwrap();
+    leases[0].extend_to(2 * CAPACITY as u64 / 4).unwrap();
+    leases[1].extend_to(CAPACITY as u64 / 4).unwrap();
     free_all(&mut reader);
     assert_eq!((reader.head(), reader.floor()), (CAPACITY as u64 / 4, CAPACITY as u64));
     leases[1].move_to(3 * CAPACITY as u64 / 4);
@@ -37,13 +37,12 @@ fn lease_below_the_floor_is_denied_and_holds_nothing() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
     reader.advance_floor(CAPACITY as u64 / 4);
-    assert_eq!(leases[0].acquire(0), Err(BelowFloor));
+    assert_eq!(leases[0].extend_to(0), Err(BelowFloor));
     assert_eq!(leases[0].held(), None);
-    leases[0].acquire(CAPACITY as u64 / 4).unwrap();
+    leases[0].extend_to(CAPACITY as u64 / 4).unwrap();
     leases[0].release();
     free_all(&mut reader);
     assert_eq!(reader.head(), CAPACITY as u64);
-    assert_eq!(leases[0].acquire_count(), 2);
 }
 
 #[test]
@@ -53,7 +52,7 @@ fn the_floor_never_moves_back() {
     free_all(&mut reader);
     reader.advance_floor(0);
     assert_eq!((reader.floor(), reader.head()), (CAPACITY as u64, CAPACITY as u64));
-    assert_eq!(leases[0].acquire(CAPACITY as u64 - 32), Err(BelowFloor));
+    assert_eq!(leases[0].extend_to(CAPACITY as u64 - 32), Err(BelowFloor));
 }
 
 // The owner frees the first half. A late reader then stores a lease position in that half, and the owner reclaims again
@@ -73,7 +72,7 @@ fn late_lease_does_not_move_the_head_back() {
 fn dropping_a_holder_releases_its_lease() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
-    leases[0].acquire(0).unwrap();
+    leases[0].extend_to(0).unwrap();
     free_all(&mut reader);
     assert_eq!(reader.head(), 0);
     drop(leases);
@@ -90,12 +89,12 @@ fn release_wakes_the_sleeping_owner_only_if_the_producer_is_waiting() {
     let mut reader = reader.with_doorbell(Arc::clone(&producer));
     let mut lease = leases.remove(0).with_doorbell(Arc::clone(&owner));
     fill_ring(&mut writer, &mut reader);
-    lease.acquire(0).unwrap();
+    lease.extend_to(0).unwrap();
     free_all(&mut reader);
     assert!(reader.before_sleep());
     lease.release();
     assert!(!owner.acknowledge(), "the producer is not waiting for space");
-    lease.acquire(CAPACITY as u64).unwrap();
+    lease.extend_to(CAPACITY as u64).unwrap();
     assert_eq!(reader.head(), 0);
     assert_eq!(writer.claim(10).unwrap_err(), ClaimError::WouldBlock);
     assert!(owner.acknowledge(), "the owner is woken to check for released leases");
@@ -112,7 +111,7 @@ fn release_wakes_the_sleeping_owner_only_if_the_producer_is_waiting() {
 fn before_sleep_frees_memory_released_by_leases() {
     let (mut writer, mut reader, mut leases) = ring(1);
     fill_ring(&mut writer, &mut reader);
-    leases[0].acquire(0).unwrap();
+    leases[0].extend_to(0).unwrap();
     free_all(&mut reader);
     leases[0].release();
     assert_eq!(reader.head(), 0);
@@ -125,7 +124,7 @@ fn leased_bytes_are_readable_and_others_are_not() {
     let (mut writer, mut reader, mut leases) = ring(1);
     put(&mut writer, 64, 1);
     let slot = reader.next().unwrap();
-    leases[0].acquire(slot.position).unwrap();
+    leases[0].extend_to(slot.position).unwrap();
     assert_eq!(leases[0].slice_at(slot.position + 32, 64).address(), slot.payload.address());
     leases[0].move_to(slot.end);
     let holder = leases.remove(0);
@@ -151,7 +150,7 @@ fn inner_holder_never_weakens_the_lease_of_an_outer_one() {
     let mut inner = reader.lease_holder(0);
     fill_ring(&mut writer, &mut reader);
     reader.advance_floor(SLOT);
-    outer[0].acquire(2 * SLOT).unwrap();
+    outer[0].extend_to(2 * SLOT).unwrap();
     assert_eq!([3 * SLOT, SLOT, 0].map(|position| inner.extend_to(position)), [Ok(()), Ok(()), Err(BelowFloor)]);
     free_all(&mut reader);
     assert_eq!(reader.head(), SLOT);

@@ -187,7 +187,7 @@ impl ModelledRing {
             return;
         }
         let expected = if self.model.floor > position { Err(BelowFloor) } else { Ok(()) };
-        assert_eq!(self.leases[lease].acquire(position), expected);
+        assert_eq!(self.leases[lease].extend_to(position), expected);
         if expected.is_ok() {
             self.model.leases[lease] = position;
         }

@@ -76,7 +76,7 @@ fn consume(mut reader: RingReader, bell: &Doorbell, readers: &[SyncSender<Announ
 fn read_under_lease(mut lease: LeaseHolder, announced: &Receiver<Announced>) -> u64 {
     let mut granted = 0;
     while let Ok((position, size, request_id)) = announced.recv() {
-        if lease.acquire(position).is_ok() {
+        if lease.extend_to(position).is_ok() {
             assert_eq!(lease.slice_at(position + 32, size).bytes(), pattern(size, request_id), "overwritten under a lease");
             lease.release();
             granted += 1;

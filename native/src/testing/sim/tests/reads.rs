@@ -234,7 +234,7 @@ fn ring_memory_under_a_lease_is_not_overwritten() {
         writer.publish(claim, handle, 0, request_id);
         fixture.run_until_idle();
         if leased.is_none() {
-            leases[0].acquire(position).expect("the slot is still in the ring");
+            leases[0].extend_to(position).expect("the slot is still in the ring");
             leased = Some((position, bytes));
         }
     }
