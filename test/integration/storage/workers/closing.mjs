@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
+import { shardOf } from '#ts/cluster/assignments/shard-of';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { ensureTopic } from '../../../support/catalog.mjs';
 
@@ -50,15 +51,12 @@ const partitionsCount = 16;
 
 /**
  * @param {import('../../../../ts/native/log.js').DataDirectory} directory
- * @param {string} id The topic's ID.
+ * @param {import('@millrace/protocol/ids').TopicId} id
  * @param {number} shard
  * @param {string} end
  */
 function start(directory, id, shard, end) {
-  const isOwn = (/** @type {number} */ candidate) => {
-    const home = directory.shardOf(id, candidate);
-    return home.ok && home.value === shard;
-  };
+  const isOwn = (/** @type {number} */ candidate) => shardOf(id, candidate, 2) === shard;
   const index = Array.from({ length: partitionsCount }, (_, candidate) => candidate).find(isOwn);
   return new Worker(worker, { workerData: { directory: directory.id, shard, end, topic: id, index } });
 }
