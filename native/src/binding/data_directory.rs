@@ -31,7 +31,7 @@ use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, absent_is_empty};
 use crate::storage::topics::{Topics, is_fresh, was_initialized};
 use crate::storage::types::{Durability, PartitionId, TopicId};
-use crate::storage::{OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport, StoreConfig, recover};
+use crate::storage::{OpenError, OpenOptions, Recovered, RecoveredShard, StoreConfig, recover};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 
@@ -83,6 +83,7 @@ pub struct BindingTopicConfig {
 }
 
 #[napi(object, js_name = "RecoveryReport")]
+#[derive(Clone)]
 pub struct BindingRecoveryReport {
     pub is_fresh: bool,
     pub journal_writes: f64,
@@ -196,12 +197,7 @@ pub struct BindingDataDirectory {
     directory: Option<Arc<Directory>>,
     id: u32,
     topics: Topics,
-    report: RecoveryReport,
-    incarnation: u64,
-    directory_id: [u8; 16],
-    batch_size_max: u32,
-    io_name: &'static str,
-    why_not_uring: String,
+    report: BindingRecoveryReport,
 }
 
 /// Opens and recovers a data directory. Blocks until recovery has finished.
@@ -243,9 +239,21 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
     }
     let (topics, recovered) = recover_directory(io.as_mut(), &core, options)?;
     let Recovered { shards, incarnation, report } = recovered;
-    let directory_id = shards[0].superblock.directory;
-    let io_name = io.name();
-    let batch_size_max = shards.iter().map(|shard| shard.batch_size_max).min().unwrap_or(0);
+    let report = BindingRecoveryReport {
+        is_fresh: report.is_fresh,
+        journal_writes: exact(report.journal_writes),
+        entries: exact(report.entries),
+        size: exact(report.bytes),
+        truncated_size: exact(report.truncated_size),
+        torn_writes: report.torn_writes.iter().map(describe_torn).collect(),
+        quarantined: report.quarantined,
+        damaged: report.damaged,
+        incarnation: exact(incarnation.number),
+        directory_id: format!("{:032x}", u128::from_be_bytes(shards[0].superblock.directory)),
+        io: io.name().to_owned(),
+        why_not_uring,
+        batch_size_max: shards.iter().map(|shard| shard.batch_size_max).min().unwrap_or(0).into(),
+    };
     let directory = Arc::new(Directory {
         shards: Mutex::new(shards.into_iter().map(|shard| Some(SendableShard(shard))).collect()),
         io: Mutex::new(LockedIo(io)),
@@ -259,17 +267,7 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
         writes_inline: options.tuning.and_then(|tuning| tuning.writes_inline).unwrap_or(true),
         trace,
     });
-    Ok(BindingDataDirectory {
-        id: DIRECTORIES.add(&directory),
-        directory: Some(directory),
-        topics,
-        report,
-        incarnation: incarnation.number,
-        directory_id,
-        batch_size_max,
-        io_name,
-        why_not_uring,
-    })
+    Ok(BindingDataDirectory { id: DIRECTORIES.add(&directory), directory: Some(directory), topics, report })
 }
 
 /// Locks the directory before reading its catalogue, then recovers it.
@@ -384,21 +382,7 @@ impl BindingDataDirectory {
 
     #[napi]
     pub fn report(&self) -> BindingRecoveryReport {
-        guarded(|| BindingRecoveryReport {
-            is_fresh: self.report.is_fresh,
-            journal_writes: exact(self.report.journal_writes),
-            entries: exact(self.report.entries),
-            size: exact(self.report.bytes),
-            truncated_size: exact(self.report.truncated_size),
-            torn_writes: self.report.torn_writes.iter().map(describe_torn).collect(),
-            quarantined: self.report.quarantined.clone(),
-            damaged: self.report.damaged.clone(),
-            incarnation: exact(self.incarnation),
-            directory_id: format!("{:032x}", u128::from_be_bytes(self.directory_id)),
-            io: self.io_name.to_owned(),
-            why_not_uring: self.why_not_uring.clone(),
-            batch_size_max: f64::from(self.batch_size_max),
-        })
+        guarded(|| self.report.clone())
     }
 
     /// The partitions of the shards that have not been opened as stores.
