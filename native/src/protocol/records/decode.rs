@@ -178,21 +178,6 @@ pub struct Iter<'records> {
     has_ended: bool,
 }
 
-impl<'records> Iter<'records> {
-    fn take_record(&mut self) -> Result<Record<'records>, RecordError> {
-        let index = self.parser.index;
-        if self.rest.is_empty() {
-            return Err(RecordError::Missing { index });
-        }
-        let size = self.parser.length(&mut self.rest)?;
-        let mut body = self.rest.bytes(size).ok_or(RecordError::Truncated { index })?;
-        let mut headers = Vec::new();
-        let Fields { offset, timestamp, key, value } =
-            self.parser.parse(&mut body, |name, value| headers.push(RecordHeader { name, value }))?;
-        Ok(Record { offset, timestamp, key, value, headers })
-    }
-}
-
 impl<'records> Iterator for Iter<'records> {
     type Item = Result<Record<'records>, RecordError>;
 
@@ -200,13 +185,10 @@ impl<'records> Iterator for Iter<'records> {
         if self.has_ended {
             return None;
         }
-        let item = if self.parser.expects_more() {
-            Some(self.take_record())
-        } else {
-            (!self.rest.is_empty()).then_some(Err(RecordError::TrailingBytes { count: self.rest.len() }))
-        };
-        self.has_ended = !matches!(item, Some(Ok(_)));
-        item
+        let mut headers = Vec::new();
+        let taken = self.parser.take(&mut self.rest, |name, value| headers.push(RecordHeader { name, value }));
+        self.has_ended = taken.is_err();
+        Some(taken.transpose()?.map(|Fields { offset, timestamp, key, value }| Record { offset, timestamp, key, value, headers }))
     }
 }
 
@@ -271,6 +253,24 @@ impl RecordParser {
 
     pub fn expects_more(&self) -> bool {
         self.index < self.header.records_count
+    }
+
+    /// Takes the next record from the front of `rest`, the batch's unread records. Returns `None` after the last.
+    #[inline]
+    pub fn take<'bytes>(
+        &mut self,
+        rest: &mut &'bytes [u8],
+        on_header: impl FnMut(&'bytes [u8], Option<&'bytes [u8]>),
+    ) -> Result<Option<Fields<&'bytes [u8]>>, RecordError> {
+        match (self.expects_more(), rest.len()) {
+            (false, 0) => Ok(None),
+            (false, count) => Err(RecordError::TrailingBytes { count }),
+            (true, 0) => Err(RecordError::Missing { index: self.index }),
+            (true, _) => {
+                let size = self.length(rest)?;
+                self.parse(&mut self.complete(rest.split_off(..size))?, on_header).map(Some)
+            }
+        }
     }
 
     /// Parses everything after a record's length.

@@ -3,7 +3,7 @@
 
 use super::batch::{Attributes, BatchHeader, HEADER_SIZE, NO_TIMESTAMP, stamp_compacted, stamp_compression};
 use super::compression::{Compression, Decompressor, compress_with_level};
-use super::decode::{Input, RecordError, RecordParser, split_payload};
+use super::decode::{RecordError, RecordParser, split_payload};
 use super::scan::DECOMPRESSED_SIZE_MAX;
 use super::varint::{take_varlong, varint_size, write_varint};
 
@@ -64,16 +64,8 @@ impl<'bytes> StoredRecords<'bytes> {
     /// Fails if the record is malformed, or the batch has more or fewer records than its header declares.
     #[inline]
     pub fn take(&mut self) -> Result<Option<StoredRecord<'bytes>>, RecordError> {
-        let (index, start) = (self.parser.index, self.rest);
-        match (self.parser.expects_more(), start.len()) {
-            (false, 0) => return Ok(None),
-            (false, count) => return Err(RecordError::TrailingBytes { count }),
-            (true, 0) => return Err(RecordError::Missing { index }),
-            (true, _) => {}
-        }
-        let size = self.parser.length(&mut self.rest)?;
-        let Some(mut body) = Input::bytes(&mut self.rest, size) else { return Err(RecordError::Truncated { index }) };
-        let fields = self.parser.parse(&mut body, |_, _| {})?;
+        let start = self.rest;
+        let Some(fields) = self.parser.take(&mut self.rest, |_, _| {})? else { return Ok(None) };
         let encoded = &start[..start.len() - self.rest.len()];
         let has_value = fields.value.is_some();
         Ok(Some(StoredRecord { offset: fields.offset, timestamp: fields.timestamp, key: fields.key, has_value, encoded }))
