@@ -19,25 +19,13 @@ impl<'io> Blocking<'io> {
     }
 
     pub fn call(&mut self, op: Op) -> IoResult<u64> {
-        self.call_all(vec![op]).pop().expect("one operation yields one result")
-    }
-
-    /// Submits all of them at once, waits for all, and returns the results in the order of the operations.
-    pub fn call_all(&mut self, ops: Vec<Op>) -> Vec<IoResult<u64>> {
-        let count = ops.len();
-        let mut results: Vec<IoResult<u64>> = vec![Err(IoError::INVALID); count];
-        for (index, op) in ops.into_iter().enumerate() {
-            self.io.submit(index as u64, op);
-        }
-        let mut left = count;
-        while left > 0 {
+        self.io.submit(0, op);
+        loop {
             self.io.wait(&mut self.completions);
-            for completion in self.completions.drain(..) {
-                results[completion.token as usize] = completion.result;
-                left -= 1;
+            if let Some(completion) = self.completions.pop() {
+                return completion.result;
             }
         }
-        results
     }
 
     pub fn open(&mut self, path: &Path, mode: OpenMode) -> IoResult<FileId> {

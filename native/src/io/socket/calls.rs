@@ -115,12 +115,6 @@ pub(super) fn close(socket: SocketId) {
     unsafe { libc::close(socket.0) };
 }
 
-pub(super) fn wait_readable(descriptor: &impl AsRawFd, timeout_ms: i32) {
-    let mut poll = libc::pollfd { fd: descriptor.as_raw_fd(), events: libc::POLLIN, revents: 0 };
-    // SAFETY: the pointer refers to exactly one pollfd.
-    unsafe { libc::poll(&raw mut poll, 1, timeout_ms) };
-}
-
 fn to_storage(address: SocketAddr) -> (libc::sockaddr_storage, u32) {
     // SAFETY: all zeroes is a valid address with no family.
     let mut storage: libc::sockaddr_storage = unsafe { std::mem::zeroed() };
@@ -174,6 +168,7 @@ fn from_storage(storage: &libc::sockaddr_storage) -> IoResult<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::os::doorbell::is_readable_within;
     use std::net::TcpStream;
 
     fn buffer_of(socket: SocketId, option: libc::c_int) -> libc::c_int {
@@ -187,7 +182,7 @@ mod tests {
     fn a_full_socket_with_an_idle_peer_is_blocked_by_its_reader() {
         let (listener, address) = listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false).unwrap();
         let _peer = TcpStream::connect(address).unwrap();
-        wait_readable(&listener.0, 1000);
+        is_readable_within(listener.0, 1000);
         let (socket, _) = accept(listener, &mut 0).unwrap();
         let bytes = [7_u8; 1 << 16];
         // SAFETY: the pointer and length describe `bytes`.
@@ -214,7 +209,7 @@ mod tests {
         let (listener, address) = listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false).unwrap();
         set_buffers(listener, BufferSizes { receive: Some(20_000), send: None }).unwrap();
         let _peer = TcpStream::connect(address).unwrap();
-        wait_readable(&listener.0, 1000);
+        is_readable_within(listener.0, 1000);
         let (socket, _) = accept(listener, &mut 0).unwrap();
         // The kernel doubles the requested size to allow for its bookkeeping.
         assert_eq!(buffer_of(socket, libc::SO_RCVBUF), 40_000);

@@ -6,6 +6,7 @@ use super::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNum
 use crate::io::disk::calls::iovec;
 use crate::io::disk::shared_file::send_span;
 use crate::io::error::{checked, retry_on_eintr};
+use crate::io::os::doorbell::is_readable_within;
 use crate::io::{IoError, IoResult, SharedSlice};
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -166,7 +167,7 @@ impl Sockets for EpollSockets {
 
     fn wait(&mut self, bound_ms: i32) {
         self.system_calls += 1;
-        calls::wait_readable(&self.epoll, bound_ms);
+        is_readable_within(self.epoll.as_raw_fd(), bound_ms);
     }
 
     fn name(&self) -> &'static str {

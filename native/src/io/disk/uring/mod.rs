@@ -357,14 +357,9 @@ impl UringIo {
         is_direct: bool,
         is_directory: bool,
     ) -> IoResult<u64> {
-        match (result, slot) {
-            (Ok(_), Some(slot)) => Ok(u64::from(self.files.insert(Target::Slot(slot), is_direct, is_directory).0)),
-            (Ok(fd), None) => Ok(u64::from(self.files.insert(Target::Descriptor(fd as RawFd), is_direct, is_directory).0)),
-            (Err(error), slot) => {
-                self.free_slots.extend(slot);
-                Err(error)
-            }
-        }
+        let descriptor = result.inspect_err(|_| self.free_slots.extend(slot))?;
+        let target = slot.map_or(Target::Descriptor(descriptor as RawFd), Target::Slot);
+        Ok(self.files.insert(target, is_direct, is_directory).0.into())
     }
 
     /// Records that an operation on the file has completed, and starts a pending Close if it was the last one.

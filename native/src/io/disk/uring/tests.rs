@@ -28,8 +28,7 @@ fn files_beyond_the_table_are_ordinary_descriptors() {
             let read = Op::Read { file: *file, position: 0, target: buffer.io_slice(0, 100) };
             assert_eq!(Blocking::new(&mut io).call(read), Ok(10));
         }
-        let closes = files.into_iter().map(|file| Op::Close { file }).collect();
-        assert!(Blocking::new(&mut io).call_all(closes).iter().all(Result::is_ok));
+        assert!(files.into_iter().all(|file| Blocking::new(&mut io).close(file).is_ok()));
         assert_eq!(io.free_slots.len(), slots, "every slot is free again");
     }
 }
