@@ -294,7 +294,7 @@ fn recover_with(io: &mut dyn Io, options: &OpenOptions, given: &BindingOpenOptio
         Topics::read(io, Path::new(catalog))?.ok_or_else(missing)?.topics
     } else {
         let fresh = is_fresh(io, &options.data)?;
-        Topics::open_as(io, &options.data, fresh, given.node_id.map(u64::from))?
+        Topics::open(io, &options.data, fresh, given.node_id.map(u64::from))?
     };
     let recovered = recover(io, &OpenOptions { has_other_nodes: topics.is_replicated(), ..options.clone() }, &topics.catalog())?;
     Ok((topics, recovered))

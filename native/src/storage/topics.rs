@@ -52,20 +52,13 @@ struct CatalogState {
 }
 
 impl Topics {
-    /// Opens the metadata log, whichever node owns it. `is_fresh` means no superblock exists, so a missing log is new rather
-    /// than lost. The data directory must exist.
+    /// Opens the metadata log for `node`, or for whichever node owns it if that is `None`. A directory that no node owned before
+    /// is assigned to `node`. `is_fresh` means no superblock exists, so a missing log is new rather than lost. The data directory
+    /// must exist.
     ///
     /// # Errors
-    /// Fails if the catalog is corrupt, missing, unreadable or of another format.
-    pub fn open(io: &mut dyn Io, data: &Path, is_fresh: bool) -> Result<Self, OpenError> {
-        Self::open_as(io, data, is_fresh, None)
-    }
-
-    /// Like `open`, for a node. A directory that no node owned before is assigned to this one.
-    ///
-    /// # Errors
-    /// Same as `open`, or the directory belongs to another node.
-    pub fn open_as(io: &mut dyn Io, data: &Path, is_fresh: bool, node: Option<u64>) -> Result<Self, OpenError> {
+    /// Fails if the catalog is corrupt, missing, unreadable or of another format, or if the directory belongs to another node.
+    pub fn open(io: &mut dyn Io, data: &Path, is_fresh: bool, node: Option<u64>) -> Result<Self, OpenError> {
         let directory = DataPaths::new(data).metadata();
         // Validate read-only first, so that metadata that cannot be interpreted is left unmodified.
         if let Some((stored, _)) = Consensus::read(io, &directory).map_err(open_error)? {

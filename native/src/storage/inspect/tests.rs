@@ -16,8 +16,8 @@ const DATA: &str = "/data";
 fn publish(disk: &SimDisk, catalog: &Catalog) {
     let mut io = SimIo::new(disk);
     let metadata = DataPaths::new(Path::new(DATA)).metadata();
-    let topics =
-        Topics::open(&mut io, Path::new(DATA), disk.file(&metadata.join("journal")).is_none()).expect("the catalog is intact");
+    let topics = Topics::open(&mut io, Path::new(DATA), disk.file(&metadata.join("journal")).is_none(), None)
+        .expect("the catalog is intact");
     let created = |id: TopicId| TopicRecord::Created { id, name: id.to_string(), partitions_count: 1, config: small_log() };
     let ids: BTreeSet<TopicId> = catalog.live.keys().map(|id| id.topic).chain(catalog.deleted.iter().copied()).collect();
     let mut changes: Vec<TopicRecord> = ids.into_iter().filter(|id| topics.name_of(id).is_none()).map(created).collect();

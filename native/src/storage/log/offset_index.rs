@@ -114,7 +114,7 @@ impl OffsetIndex {
         self.entries.len()
     }
 
-    /// Size of the index file in bytes, which is also a criterion for rolling the segment.
+    /// Size of the index file in bytes.
     #[must_use]
     pub fn file_size(&self) -> u64 {
         u64::from(self.chunks_count()) * CHUNK_SIZE as u64

@@ -131,11 +131,6 @@ impl OpenFiles {
         keys.sort_unstable();
         keys
     }
-
-    #[must_use]
-    pub fn count(&self) -> usize {
-        self.files.len()
-    }
 }
 
 #[cfg(test)]
@@ -154,7 +149,7 @@ mod tests {
         assert_eq!(files.lease(key(Offset(0))), Some(FileId(0)));
         files.release(key(Offset(0)));
         assert_eq!(files.evict(), vec![(key(Offset(1)), FileId(1)), (key(Offset(2)), FileId(2))]);
-        assert_eq!(files.count(), 2);
+        assert_eq!(files.files.len(), 2);
         assert_eq!(files.add(key(Offset(3)), FileId(9)), Some(FileId(9)), "a duplicate descriptor is returned to the caller");
     }
 }

@@ -13,7 +13,7 @@ fn disk(seed: u64) -> SimDisk {
 }
 
 fn open(disk: &SimDisk, is_fresh: bool) -> Result<Topics, OpenError> {
-    Topics::open(&mut SimIo::new(disk), Path::new("/data"), is_fresh)
+    Topics::open(&mut SimIo::new(disk), Path::new("/data"), is_fresh, None)
 }
 
 fn buffered() -> LogConfig {
@@ -66,7 +66,7 @@ fn acknowledged_topics_survive_a_crash_at_any_io_boundary() {
     let work = |disk: &SimDisk| {
         let mut io = SimIo::new(disk);
         let mut acknowledged = Vec::new();
-        let Ok(topics) = Topics::open(&mut io, Path::new("/data"), true) else { return acknowledged };
+        let Ok(topics) = Topics::open(&mut io, Path::new("/data"), true, None) else { return acknowledged };
         let mut writer = CatalogWriter::new(topics);
         for id in 1..4u8 {
             match writer.commit(&mut io, &[created(id, &format!("topic-{id}"))]) {
@@ -139,7 +139,7 @@ fn append(disk: &SimDisk, record: &Record, in_entry: bool) {
 #[test]
 fn a_directory_can_only_be_opened_by_the_node_that_claimed_it() {
     let disk = disk(12);
-    let open_as = |node| Topics::open_as(&mut SimIo::new(&disk), Path::new("/data"), false, node);
+    let open_as = |node| Topics::open(&mut SimIo::new(&disk), Path::new("/data"), false, node);
     commit(&disk, open(&disk, true).expect("fresh"), &[created(1, "a")]);
     assert_eq!(listed(&open_as(Some(7)).expect("the directory is unclaimed so far")).len(), 1);
     assert!(matches!(open_as(Some(8)), Err(OpenError::Rejected(_))));

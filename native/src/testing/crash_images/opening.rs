@@ -82,7 +82,7 @@ pub fn open_topics(io: &mut dyn Io, data: &Path) -> Result<Topics, OpenError> {
     let lock = DataPaths::new(data).lock();
     io.lock(&lock).map_err(|error| OpenError::Io { what: "lock the data directory".into(), error })?;
     let fresh = is_fresh(io, data)?;
-    Topics::open(io, data, fresh)
+    Topics::open(io, data, fresh, None)
 }
 
 fn read_partition(harness: &Harness, shard: &mut RunningShard, handle: u32) -> Result<Vec<SeenBatch>, String> {

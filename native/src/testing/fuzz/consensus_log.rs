@@ -42,7 +42,7 @@ fn check_log(records: &[Record]) {
         journal.rewrite(&files, &records).await
     });
     written.expect("written");
-    let Ok(topics) = Topics::open(&mut io, data(), false) else { return };
+    let Ok(topics) = Topics::open(&mut io, data(), false, None) else { return };
     let mut consensus =
         Consensus::open(&mut io, &directory(), false, None).expect("the log already opened for the topic catalog");
     consensus.campaign().expect("heard");
@@ -56,7 +56,7 @@ fn check_log(records: &[Record]) {
         assert_eq!(proposed_at.1, term);
     }
     consensus.write_now(&mut io, None).expect("durable");
-    let reopened = Topics::open(&mut io, data(), false).expect("the log opened before");
+    let reopened = Topics::open(&mut io, data(), false, None).expect("the log opened before");
     assert!(reopened.list().eq(topics.list()));
 }
 

@@ -30,7 +30,7 @@ fn open(bytes: &[u8]) {
     let disk = SimDisk::seeded(0);
     disk.put_file(&path(), bytes);
     let list =
-        || Topics::open(&mut SimIo::new(&disk), data(), false).map(|topics| topics.list().cloned().collect::<Vec<Topic>>());
+        || Topics::open(&mut SimIo::new(&disk), data(), false, None).map(|topics| topics.list().cloned().collect::<Vec<Topic>>());
     let first = list();
     let file = disk.file(&path());
     assert_eq!(list(), first);
@@ -67,7 +67,7 @@ pub fn seeds() -> Vec<Seed> {
     let disk = SimDisk::seeded(0);
     disk.put_dir(data());
     let mut io = SimIo::new(&disk);
-    let mut writer = CatalogWriter::new(Topics::open(&mut io, data(), true).expect("a fresh directory"));
+    let mut writer = CatalogWriter::new(Topics::open(&mut io, data(), true, None).expect("a fresh directory"));
     let mut commit = |changes: &[TopicRecord]| writer.commit(&mut io, changes).expect("committed");
     let mut seeds = vec![seed("empty", disk.file(&path()).expect("made"))];
     let config = LogConfig { durability: Durability::Buffered, ..LogConfig::default() };
