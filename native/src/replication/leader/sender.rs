@@ -244,7 +244,7 @@ impl Sender {
                 report_failure(cx, peer, stream, format!("reading offset {} failed: {error:?}", stream.next));
                 self.ended.push(session);
             }
-            FollowerRead::InMemory(_) | FollowerRead::Empty => unreachable!("the next batch exists and is not in memory"),
+            FollowerRead::Empty => unreachable!("the next batch exists"),
         }
     }
 

@@ -23,8 +23,6 @@ pub struct StoredBatch {
 
 #[derive(Debug)]
 pub enum FollowerRead {
-    /// At least one batch. Its bytes stay unchanged until the next call that changes the store.
-    InMemory(Vec<StoredBatch>),
     /// The result will be delivered as `Event::Read` with the request id.
     Pending,
     /// The offset is the log end.

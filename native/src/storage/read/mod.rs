@@ -40,7 +40,7 @@ use crate::storage::log::verified::{BatchStart, VerifiedRange, VerifiedRangeBuil
 use crate::storage::types::{BatchOffsets, Generation, Offset, RequestId};
 use batch_verifier::BatchOrder;
 use file_read::{FileRead, ReadTask, Reader, read_batches};
-use follower::{FollowerRead, batches_in_memory, copy_received};
+use follower::{FollowerRead, copy_received};
 use hot::hot;
 use parked::{Parked, ParkedRequests};
 use read_ahead::{ReadAheadJobs, WaitingRead};
@@ -157,18 +157,14 @@ impl ReadPath {
 
     /// See `Store::read_for_follower`.
     pub fn read_for_follower(&mut self, cx: &mut Context<'_>, read: FileRead) -> FollowerRead {
-        let FileRead { partition, offset, size_max, .. } = read;
-        let limit = match readable_until(cx.partitions, &read) {
-            Ok(limit) if offset < limit => limit,
-            Ok(_) => return FollowerRead::Empty,
-            Err(error) => return FollowerRead::Failed(error),
-        };
-        let batches = batches_in_memory(cx.partitions, cx.rings, partition, offset, size_max);
-        if batches.is_empty() {
-            self.start_copying_read(cx, FileRead { limit, ..read });
-            return FollowerRead::Pending;
+        match readable_until(cx.partitions, &read) {
+            Ok(limit) if read.offset < limit => {
+                self.start_copying_read(cx, FileRead { limit, ..read });
+                FollowerRead::Pending
+            }
+            Ok(_) => FollowerRead::Empty,
+            Err(error) => FollowerRead::Failed(error),
         }
-        FollowerRead::InMemory(batches)
     }
 
     fn start_copying_read(&mut self, cx: &mut Context<'_>, read: FileRead) -> Option<FileRegion> {

@@ -107,14 +107,14 @@ impl Store {
         roles::on_follower_changed(&mut self.env, state, partition);
     }
 
-    /// The batches that `read_for_follower` would find in memory, without starting a read if there are none.
+    /// On a leader: whole batches from the one that contains `offset`, including those that are not durable here yet, or none if
+    /// that batch has left memory. The first may exceed `size_max`. The bytes stay unchanged until the store next changes.
     #[must_use]
     pub fn batches_in_memory(&self, partition: u32, offset: Offset, size_max: usize) -> Vec<StoredBatch> {
         batches_in_memory(&self.partitions, &self.rings, partition, offset, size_max)
     }
 
-    /// On a leader: reads whole batches from the one that contains `offset` up to the log end, including those that are not
-    /// durable here yet. As with `read`, an oversize first batch is returned from memory but only announced from a file.
+    /// Reads from a file what `batches_in_memory` did not find. As with `read`, an oversize first batch is only announced.
     pub fn read_for_follower(&mut self, partition: u32, request_id: RequestId, offset: Offset, size_max: usize) -> FollowerRead {
         let read = FileRead { reader: Reader::Follower, ..FileRead::new(partition, request_id, offset, Offset::MAX, size_max) };
         self.with_reads(|reads, cx| reads.read_for_follower(cx, read))

@@ -66,10 +66,11 @@ fn followers_read_a_batch_before_it_is_durable_and_later_from_its_file() {
     assert!(fixture.run_until(|fixture| fixture.offsets().log_end == Offset(1)));
     assert_eq!(fixture.offsets().durable_end, Offset(0));
     let handle = fixture.handle(id(1));
-    let read = fixture.store().read_for_follower(handle, RequestId(900), Offset(0), 1);
-    assert!(matches!(read, FollowerRead::InMemory(batches) if contents_of(batches[0].slice.bytes()) == [0]));
+    let batches = fixture.store().batches_in_memory(handle, Offset(0), 1);
+    assert_eq!(contents_of(batches[0].slice.bytes()), [0]);
     fixture.reopen_after_close();
     fixture.assign(&role(1, 2));
+    assert!(fixture.store().batches_in_memory(handle, Offset(0), 1000).is_empty());
     assert!(matches!(fixture.store().read_for_follower(handle, RequestId(901), Offset(0), 1000), FollowerRead::Pending));
     assert!(matches!(fixture.await_response(901), Response::Read(Ok(bytes)) if contents_of(&bytes) == [0]));
 }
