@@ -249,7 +249,7 @@ impl BindingStore {
             let acks = if waits_for_all { Acks::All } else { Acks::Leader };
             // Batches that the sender put into a ring earlier must come first, and its JavaScript may not know about them.
             store.read_all_rings();
-            store.append_with_acks(partition, RequestId(request_id as u64), SharedSlice::copy_of(batch), origin, acks);
+            store.append(partition, RequestId(request_id as u64), SharedSlice::copy_of(batch), origin, acks);
             None
         })
     }

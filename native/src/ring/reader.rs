@@ -220,12 +220,6 @@ impl RingReader {
         self.memory.data()
     }
 
-    /// Returns the bytes at `position`. They must not cross the end of the data area.
-    #[must_use]
-    pub fn slice_at(&self, position: u64, size: usize) -> SharedSlice {
-        self.memory.slice_at(position, size)
-    }
-
     #[must_use]
     pub fn memory(&self) -> &RingMemory {
         &self.memory

@@ -266,11 +266,6 @@ impl RingWriter {
         self.ring_if(self.header().is_consumer_asleep());
     }
 
-    #[must_use]
-    pub fn memory(&self) -> &RingMemory {
-        &self.memory
-    }
-
     fn header(&self) -> &Header {
         self.memory.header()
     }

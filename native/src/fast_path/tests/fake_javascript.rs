@@ -8,7 +8,7 @@ use crate::protocol::kafka::{
 };
 use crate::storage::Event;
 use crate::storage::log::partition::{Ack, AppendOrigin};
-use crate::storage::types::{PartitionId, RequestId};
+use crate::storage::types::{Acks, PartitionId, RequestId};
 
 /// A batch's request id, and its acknowledgement once that has arrived.
 type Appended = (u64, Option<Ack>);
@@ -56,7 +56,13 @@ impl FakeJavaScript {
                 buffer.bytes_mut()[..range.len()].copy_from_slice(&frame[range.clone()]);
                 // Batches already in the rings came first.
                 fixture.store().read_all_rings();
-                fixture.store().append(handle, RequestId(self.request_id), buffer.io_slice(0, range.len()), AppendOrigin::Leader);
+                fixture.store().append(
+                    handle,
+                    RequestId(self.request_id),
+                    buffer.io_slice(0, range.len()),
+                    AppendOrigin::Leader,
+                    Acks::All,
+                );
                 (self.request_id, None)
             });
             self.in_flight = Some((request, appends.collect()));

@@ -134,7 +134,7 @@ fn leased_bytes_are_readable_and_others_are_not() {
 
 #[test]
 fn rejects_a_lease_index_beyond_the_lease_count() {
-    let memory = ring(2).0.memory().clone();
+    let memory = ring(2).1.memory().clone();
     // SAFETY: the holders created by `ring` have been dropped.
     unsafe {
         assert!(LeaseHolder::new(memory.clone(), 1).is_ok());

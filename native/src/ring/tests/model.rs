@@ -204,7 +204,7 @@ impl ModelledRing {
     fn check_leased_bytes(&self) {
         let oldest = self.model.leases.iter().copied().min().unwrap_or(LEASE_NONE);
         for &(position, size, request_id) in self.read_slots.iter().rev().take_while(|slot| slot.0 >= oldest) {
-            assert_eq!(self.reader.slice_at(position + 32, size).bytes(), pattern(size, request_id));
+            assert_eq!(self.reader.memory().slice_at(position + 32, size).bytes(), pattern(size, request_id));
         }
     }
 }

@@ -25,7 +25,7 @@ fn slot_round_trips_all_its_fields() {
     assert_eq!((slot.position, slot.end, slot.target, slot.flags, slot.request_id), (0, 160, 7, 0xF0F0_0001, u64::MAX - 1));
     assert_eq!(slot.payload.bytes(), pattern(100, 9));
     assert_eq!(slot.payload.address(), reader.data().address() + 32);
-    assert_eq!(reader.slice_at(slot.position + 32, 100).address(), slot.payload.address());
+    assert_eq!(reader.memory().slice_at(slot.position + 32, 100).address(), slot.payload.address());
     assert_eq!(reader.data().address() % BLOCK_SIZE, 0);
     assert!(reader.next().is_none());
 }
@@ -360,7 +360,7 @@ fn new_consumer_resumes_at_the_stored_read_position() {
     }
     take(&mut reader);
     free_all(&mut reader);
-    let memory: RingMemory = writer.memory().clone();
+    let memory: RingMemory = reader.memory().clone();
     drop(reader);
     // SAFETY: the first consumer is gone.
     let mut reader = unsafe { RingReader::new(memory) };
@@ -382,7 +382,7 @@ fn panics_on_an_unknown_slot_state() {
     put(&mut writer, 10, 1);
     // SAFETY: the test has one thread, and has not borrowed the slot.
     unsafe {
-        reader.slice_at(4, 4).write(0, &[9]);
+        reader.memory().slice_at(4, 4).write(0, &[9]);
     }
     reader.next();
 }
@@ -394,7 +394,7 @@ fn panics_on_a_slot_that_crosses_the_tail() {
     put(&mut writer, 10, 1);
     // SAFETY: the test has one thread, and has not borrowed the slot.
     unsafe {
-        reader.slice_at(0, 4).write(0, &[33]);
+        reader.memory().slice_at(0, 4).write(0, &[33]);
     }
     reader.next();
 }

@@ -221,19 +221,8 @@ impl Store {
         self.rings.after_wake();
     }
 
-    /// Appends a batch that is held in a dedicated buffer (rule 19), with `Acks::All`.
-    pub fn append(&mut self, partition: u32, request_id: RequestId, slice: SharedSlice, origin: AppendOrigin) {
-        self.append_with_acks(partition, request_id, slice, origin, Acks::All);
-    }
-
-    pub fn append_with_acks(
-        &mut self,
-        partition: u32,
-        request_id: RequestId,
-        slice: SharedSlice,
-        origin: AppendOrigin,
-        acks: Acks,
-    ) {
+    /// Appends a batch that is held in a dedicated buffer (rule 19).
+    pub fn append(&mut self, partition: u32, request_id: RequestId, slice: SharedSlice, origin: AppendOrigin, acks: Acks) {
         let since_ms = self.env.now.monotonic_ms;
         let append =
             PendingAppend { request_id, slice, memory: BatchMemory::Owned, origin, acks, since_ms, has_valid_records: false };

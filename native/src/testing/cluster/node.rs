@@ -167,7 +167,7 @@ impl Node {
             let mut buffer = AlignedBuffer::new(batch.len());
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
             store.read_all_rings();
-            store.append_with_acks(handle, request_id, buffer.io_slice(0, batch.len()), AppendOrigin::Leader, acks);
+            store.append(handle, request_id, buffer.io_slice(0, batch.len()), AppendOrigin::Leader, acks);
             return true;
         }
         let Some((shard, handle)) = self.shard_for(partition) else { return false };

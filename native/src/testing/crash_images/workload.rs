@@ -11,7 +11,7 @@ use crate::ring::ClaimError;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Ack, AppendOrigin};
 use crate::storage::topics::TopicRecord;
-use crate::storage::types::{Durability, Offset, PartitionId, RequestId, TopicId};
+use crate::storage::types::{Acks, Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{Event, StoreConfig};
 use crate::testing::catalog::CatalogWriter;
 use crate::testing::sim::harness::{Harness, RunningShard};
@@ -172,7 +172,13 @@ impl<'a> ShardSession<'a> {
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
                 // Batches already in the ring must be appended first.
                 self.shard.store.read_all_rings();
-                self.shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), AppendOrigin::Leader);
+                self.shard.store.append(
+                    handle,
+                    RequestId(request_id),
+                    buffer.io_slice(0, bytes.len()),
+                    AppendOrigin::Leader,
+                    Acks::All,
+                );
             }
             // The ring is full, so treat the batch as never sent.
             Err(_) => return self.shard.store.wait(self.harness.now()),

@@ -12,7 +12,7 @@ use crate::protocol::records::batch::{BatchHeader, split_batches};
 use crate::protocol::records::build::BatchBuilder;
 use crate::ring::ClaimError;
 use crate::storage::log::partition::Ack;
-use crate::storage::types::{Durability, Offset, PartitionId, RequestId, TopicId};
+use crate::storage::types::{Acks, Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{AppendError, Event, HandoverStep, OpenError, PartitionOp};
 use std::collections::{BTreeMap, HashMap};
 
@@ -344,7 +344,7 @@ impl Workload {
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 // Batches already in the ring must be appended first.
                 shard.store.read_all_rings();
-                shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), origin);
+                shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), origin, Acks::All);
             }
             // The ring is full. A real client would wait, so treat the batch as never sent.
             Err(_) => {

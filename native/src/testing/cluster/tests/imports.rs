@@ -5,7 +5,7 @@ use crate::io::AlignedBuffer;
 use crate::protocol::records::build::BatchBuilder;
 use crate::storage::log::leader_epochs::READ_ONLY_EPOCH_BIT;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::{BatchOffsets, RequestId};
+use crate::storage::types::{Acks, BatchOffsets, RequestId};
 use crate::testing::cluster::audit::{heal, stored_batches};
 
 fn read_only(seed: u64) -> World {
@@ -26,7 +26,7 @@ fn import(world: &mut World, node: NodeId, gaps: &[u64]) {
     let mut buffer = AlignedBuffer::new(bytes.len());
     buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
     let Some((store, handle)) = world.node(node).store_for(0, now_ms) else { return };
-    store.append(handle, RequestId(number), buffer.io_slice(0, bytes.len()), AppendOrigin::Import { expected_end });
+    store.append(handle, RequestId(number), buffer.io_slice(0, bytes.len()), AppendOrigin::Import { expected_end }, Acks::All);
 }
 
 /// Heals the cluster, checks that all replicas hold the same batches including the acknowledged ones, and returns the offsets

@@ -9,7 +9,7 @@ use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{Ack, AppendOrigin, Partition};
 use crate::storage::log::segment::DataPaths;
 use crate::storage::log::transactions::aborted::AbortedList;
-use crate::storage::types::{BatchOffsets, Durability, Offset, PartitionId, RequestId, TopicId};
+use crate::storage::types::{Acks, BatchOffsets, Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{
     AppendError, Event, OfflineCause, OpenError, PartitionOp, ReadError, ReadOutcome, Store, StoreConfig, StoreError,
     TimestampMatch,
@@ -191,7 +191,7 @@ impl Fixture {
                 let mut buffer = AlignedBuffer::new(bytes.len());
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 shard.store.read_all_rings();
-                shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), origin);
+                shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), origin, Acks::All);
             }
             Err(ClaimError::WouldBlock) => return None,
             Err(ClaimError::Closed) => unreachable!("the fixture never closes the ring"),

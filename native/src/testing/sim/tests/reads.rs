@@ -240,7 +240,7 @@ fn ring_memory_under_a_lease_is_not_overwritten() {
     }
     let (position, bytes) = leased.expect("the first slot was leased");
     assert!(fixture.store().ring(ring).floor() > position, "the floor has passed the slot");
-    let slot = fixture.store().ring(ring).slice_at(position + SLOT_HEADER_SIZE as u64, bytes.len());
+    let slot = fixture.store().ring(ring).memory().slice_at(position + SLOT_HEADER_SIZE as u64, bytes.len());
     assert_eq!(slot.bytes()[21..], bytes[21..], "the leased bytes are unchanged");
     leases[0].release();
     fixture.tick();

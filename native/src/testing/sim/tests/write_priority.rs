@@ -5,7 +5,7 @@ use crate::io::AlignedBuffer;
 use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
 use crate::storage::BacklogConfig;
 use crate::storage::log::partition::AppendOrigin;
-use crate::storage::types::{Offset, RequestId};
+use crate::storage::types::{Acks, Offset, RequestId};
 use crate::testing::sim::scale::Scale;
 
 /// Number of partitions with large writes pending.
@@ -62,7 +62,7 @@ fn write_needed_by_a_reader_precedes_background_writes() {
     let mut buffer = AlignedBuffer::new(large.len());
     buffer.bytes_mut()[..large.len()].copy_from_slice(&large);
     let (request_id, handle) = (fixture.register_append(id(1), &large), fixture.handle(id(1)));
-    fixture.store().append(handle, RequestId(request_id), buffer.io_slice(0, large.len()), AppendOrigin::Leader);
+    fixture.store().append(handle, RequestId(request_id), buffer.io_slice(0, large.len()), AppendOrigin::Leader, Acks::All);
     assert!(matches!(fixture.await_response(request_id), Response::Appended(_)));
     assert_eq!(fixture.partition(id(1)).positions().written().offset, Offset(0), "its write is queued behind the others");
     let before = fixture.store().counters().segment_writes;
