@@ -33,6 +33,7 @@ import type {
   RecoveryReport,
   Role,
   StoreCounters,
+  Topic,
 } from './generated/addon.js';
 import { StoreHandovers } from './handovers.js';
 import type { StoreKeyIndexes } from './key-index.js';
@@ -53,6 +54,7 @@ export type {
   PartitionState,
   RecoveryReport,
   StoreCounters,
+  Topic,
   TopicUsage,
 } from './generated/addon.js';
 export type { Ack, FileRead, LogEvents, Rejection, RejectionReason, StoreFailure, TimestampMatch } from './log-events.js';
@@ -117,10 +119,20 @@ export class DataDirectory {
     return this.#native.recoveredLogs();
   }
 
+  /** The topics as recovery read them. */
+  topics(): readonly Topic[] {
+    return this.#native.topics();
+  }
+
   /** Hands over the metadata log. Can be called once. */
   takeConsensus(): Result<Consensus, Failure> {
     const taken = resultOf(this.#native.takeConsensus());
     return taken.ok ? ok(new Consensus(taken.value)) : taken;
+  }
+
+  /** The shard that a partition belongs to. */
+  shardOf(topic: string, index: number): Result<number, Failure> {
+    return resultOf(this.#native.shardOf(topic, index));
   }
 
   close(): void {

@@ -29,9 +29,9 @@ use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::segment::{DataPaths, absent_is_empty};
-use crate::storage::topics::{Topics, is_fresh, was_initialized};
+use crate::storage::topics::{Topic, Topics, is_fresh, was_initialized};
 use crate::storage::types::{Durability, PartitionId, TopicId};
-use crate::storage::{OpenError, OpenOptions, Recovered, RecoveredShard, StoreConfig, recover};
+use crate::storage::{OpenError, OpenOptions, Recovered, RecoveredShard, StoreConfig, recover, shard_of};
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
 
@@ -80,6 +80,17 @@ pub struct BindingTopicConfig {
     /// A negative value means unlimited retention.
     pub retention_ms: Option<f64>,
     pub retention_size: Option<f64>,
+}
+
+#[napi(object, js_name = "Topic")]
+pub struct BindingTopic {
+    /// The topic id as 32 hexadecimal digits.
+    pub id: String,
+    pub name: String,
+    pub partitions: u32,
+    /// The complete settings with which the topic's partitions are created.
+    #[napi(ts_type = "Required<BindingTopicConfig>")]
+    pub settings: BindingTopicConfig,
 }
 
 #[napi(object, js_name = "RecoveryReport")]
@@ -196,6 +207,7 @@ pub(super) fn take_shard(id: u32, shard: u32) -> Result<(Arc<Directory>, Recover
 pub struct BindingDataDirectory {
     directory: Option<Arc<Directory>>,
     id: u32,
+    shards: u32,
     topics: Topics,
     report: BindingRecoveryReport,
 }
@@ -267,7 +279,7 @@ fn open(options: &BindingOpenOptions) -> Result<BindingDataDirectory, BindingFai
         writes_inline: options.tuning.and_then(|tuning| tuning.writes_inline).unwrap_or(true),
         trace,
     });
-    Ok(BindingDataDirectory { id: DIRECTORIES.add(&directory), directory: Some(directory), topics, report })
+    Ok(BindingDataDirectory { id: DIRECTORIES.add(&directory), directory: Some(directory), shards: core.shards, topics, report })
 }
 
 /// Locks the directory before reading its catalogue, then recovers it.
@@ -404,6 +416,12 @@ impl BindingDataDirectory {
         })
     }
 
+    /// The topics as recovery read them.
+    #[napi]
+    pub fn topics(&self) -> Vec<BindingTopic> {
+        guarded(|| self.topics.list().map(describe).collect())
+    }
+
     /// Hands over the metadata log. Can be called once.
     #[napi]
     pub fn take_consensus(&mut self) -> Either<BindingConsensus, BindingFailure> {
@@ -414,10 +432,40 @@ impl BindingDataDirectory {
         })
     }
 
+    /// The shard that a partition belongs to.
+    #[napi]
+    pub fn shard_of(&self, topic: String, index: u32) -> Either<u32, BindingFailure> {
+        guarded_result(|| Ok(shard_of(&partition_id(&topic, index)?, self.shards)))
+    }
+
     /// Releases this reference to the directory. The lock is held until the last store is released.
     #[napi]
     pub fn close(&mut self) {
         guarded(|| drop(self.directory.take()));
+    }
+}
+
+fn describe(topic: &Topic) -> BindingTopic {
+    BindingTopic {
+        id: topic.id.to_string(),
+        name: topic.name.clone(),
+        partitions: topic.partitions_count,
+        settings: settings_of(&topic.config),
+    }
+}
+
+fn settings_of(config: &LogConfig) -> BindingTopicConfig {
+    let bound = |value: Option<u64>| Some(value.map_or(-1.0, |value| value as f64));
+    BindingTopicConfig {
+        durability: Some(durability_name(config.durability).to_owned()),
+        batch_size_max: Some(f64::from(config.batch_size_max)),
+        segment_size_max: Some(config.segment_size_max as f64),
+        segment_age_max_ms: Some(config.segment_age_max_ms as f64),
+        index_interval: Some(config.index_interval),
+        is_log_append_time: Some(config.is_log_append_time),
+        validates_records: Some(config.validates_records),
+        retention_ms: bound(config.retention_ms),
+        retention_size: bound(config.retention_size),
     }
 }
 

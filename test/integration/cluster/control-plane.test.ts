@@ -10,7 +10,6 @@ import { View, type ViewChange } from '../../../ts/cluster/view.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import { DataDirectory, type DataDirectoryOptions, LogStore } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';
-import { topicsIn } from '../../support/catalog.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace } from '../../support/log-command.js';
 import { EventRecorder, opened, tickUntil } from '../../support/store.js';
@@ -142,7 +141,7 @@ test('topics, configs and partitions survive a restart, under new leader epochs'
 
   const second = new BrokerRun(data);
   await second.ready;
-  expect(topicsIn(second.log)).toMatchObject([
+  expect(second.directory.topics()).toMatchObject([
     { id, name: 'clicks', partitions: 4, settings: { durability: 'buffered', retentionMs: 5000 } },
   ]);
   expect(second.directory.report).toMatchObject({ incarnation: 2, quarantined: [] });
@@ -167,17 +166,12 @@ test('shardOf agrees with native recovery', async () => {
       clock,
     }),
   );
-  const stores = Array.from({ length: 7 }, (_, shard) => opened(LogStore.open(directory.id, shard, clock)));
   for (const digit of '0123456789abcdef') {
     const id = `${digit.repeat(31)}5`;
     if (!isTopicId(id)) throw new Error(id);
-    // A store refuses to create a partition that belongs to another shard.
-    for (const index of [0, 1, 6, 4_294_967_295]) {
-      const owners = stores.filter((store) => store.createPartitions(0, [{ topic: id, index, config: {} }]).ok);
-      expect(owners.map((store) => stores.indexOf(store))).toEqual([shardOf(id, index, 7)]);
-    }
+    for (const partition of [0, 1, 6, 4_294_967_295])
+      expect(shardOf(id, partition, 7)).toBe(opened(directory.shardOf(id, partition)));
   }
-  for (const store of stores) store.release();
   directory.close();
 });
 

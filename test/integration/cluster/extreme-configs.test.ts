@@ -3,7 +3,7 @@ import { checkTopicConfigs, longMax } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
 import { settingsOf } from '../../../ts/model/config/topic-settings.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
-import { ensureTopic, topicsOf } from '../../support/catalog.mjs';
+import { ensureTopic } from '../../support/catalog.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { lead } from '../../support/roles.mjs';
 import { batchOf, clock, EventRecorder, opened, tickUntil } from '../../support/store.js';
@@ -46,7 +46,7 @@ test.each([
   expect(store.close(events)).toBeUndefined();
   directory.close();
   const again = open();
-  expect(topicsOf(again)).toEqual([topic]);
+  expect(again.topics()).toEqual([topic]);
   const recovered = opened(LogStore.open(again.id, 0, clock));
   expect(recovered.binding.partitions()[0]).toMatchObject({ end: 20, isDamaged: false });
   recovered.release();

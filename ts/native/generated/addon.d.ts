@@ -335,8 +335,12 @@ export interface BindingDataDirectory {
   report(): RecoveryReport
   /** The partitions of the shards that have not been opened as stores. */
   recoveredLogs(): ReadonlyArray<RecoveredLog>
+  /** The topics as recovery read them. */
+  topics(): ReadonlyArray<Topic>
   /** Hands over the metadata log. Can be called once. */
   takeConsensus(): BindingConsensus | Failure
+  /** The shard that a partition belongs to. */
+  shardOf(topic: string, index: number): number | Failure
   /** Releases this reference to the directory. The lock is held until the last store is released. */
   close(): void
 }
@@ -1879,6 +1883,15 @@ export interface SuspectSegment {
 export interface ThrottledPartition {
   readonly topicId: string
   readonly partition: number
+}
+
+export interface Topic {
+  /** The topic id as 32 hexadecimal digits. */
+  readonly id: string
+  readonly name: string
+  readonly partitions: number
+  /** The complete settings with which the topic's partitions are created. */
+  readonly settings: Required<BindingTopicConfig>
 }
 
 /** What the fast path may do with requests for one topic. */

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { type DataDirectory, LogStore } from '../../../../ts/native/log.js';
-import { topicsOf } from '../../../support/catalog.mjs';
 import { runInProcess } from '../../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { type AckLine, type DumpLine, parseDump } from '../../../support/log-command.js';
@@ -61,7 +60,7 @@ test.each([
 /** Appends five batches to each partition of the topics, and closes the directory. */
 function appendToEach(directory: DataDirectory, shards: number, names: readonly string[]): readonly AckLine[] {
   const acks: AckLine[] = [];
-  const topics = topicsOf(directory).filter(({ name }) => names.includes(name));
+  const topics = directory.topics().filter(({ name }) => names.includes(name));
   for (let shard = 0; shard < shards; shard++) {
     const store = opened(LogStore.open(directory.id, shard, clock));
     for (const { handle, index: partition, topic: id } of store.binding.partitions()) {
@@ -100,7 +99,7 @@ test('the golden directory keeps its producer state, so resent batches get their
   const frozenClock = { ...clock, wallMs: () => frozenMs };
   const directory = openDirectory(data, { clock: frozenClock });
   const store = opened(LogStore.open(directory.id, 0, frozenClock));
-  const topic = topicsOf(directory).find(({ name }) => name === 'idempotent');
+  const topic = directory.topics().find(({ name }) => name === 'idempotent');
   const known = store.binding.partitions().find((state) => state.topic === topic?.id);
   expect(lead(store, known?.handle ?? -1)).toBeUndefined();
   const events = new EventRecorder();

@@ -3,7 +3,6 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { shardOf } from '#ts/cluster/assignments/shard-of';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { ensureTopic } from '../../../support/catalog.mjs';
 
@@ -51,12 +50,15 @@ const partitionsCount = 16;
 
 /**
  * @param {import('../../../../ts/native/log.js').DataDirectory} directory
- * @param {import('@millrace/protocol/ids').TopicId} id
+ * @param {string} id The topic's ID.
  * @param {number} shard
  * @param {string} end
  */
 function start(directory, id, shard, end) {
-  const isOwn = (/** @type {number} */ candidate) => shardOf(id, candidate, 2) === shard;
+  const isOwn = (/** @type {number} */ candidate) => {
+    const home = directory.shardOf(id, candidate);
+    return home.ok && home.value === shard;
+  };
   const index = Array.from({ length: partitionsCount }, (_, candidate) => candidate).find(isOwn);
   return new Worker(worker, { workerData: { directory: directory.id, shard, end, topic: id, index } });
 }

@@ -3,7 +3,6 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { BatchPlan } from '@millrace/protocol/records/build';
-import { shardOf } from '#ts/cluster/assignments/shard-of';
 import { crc32c } from '#ts/native/codec';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { watchEvent } from '#ts/native/wakeup';
@@ -22,7 +21,7 @@ const topic = ensureTopic(directory, 'leaving', partitionsCount).id;
  * @param {number} shard
  */
 function partitionOf(shard) {
-  for (let index = 0; index < partitionsCount; index++) if (shardOf(topic, index, 2) === shard) return index;
+  for (let index = 0; index < partitionsCount; index++) if (must(directory.shardOf(topic, index)) === shard) return index;
   throw new Error('the random topic id gave this shard no partition');
 }
 

@@ -4,7 +4,6 @@
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BatchPlan } from '@millrace/protocol/records/build';
-import { shardOf } from '#ts/cluster/assignments/shard-of';
 import { crc32c } from '#ts/native/codec';
 import { DataDirectory, LogStore } from '#ts/native/log';
 import { ensureTopics } from '../../../../support/catalog.mjs';
@@ -58,7 +57,7 @@ const named = new Map();
 /** @param {string} name @param {number} index */
 function partition(name, index) {
   const { id, settings: config } = topicNamed(name);
-  const shard = shardOf(id, index, shards);
+  const shard = must(directory.shardOf(id, index));
   const store = stores[shard] ?? fail('no such shard');
   const known = store.binding.partitions().find((state) => state.topic === id && state.index === index)?.handle;
   const handle = known ?? create(store, { topic: id, index, config });
