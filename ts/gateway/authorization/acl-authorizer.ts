@@ -144,7 +144,7 @@ const denialErrors: Readonly<Record<ResourceType, ErrorName>> = {
 function describeDenial({ name, scope = [] }: Principal, action: Action, counted: Principal['scope']): string {
   if (counted === undefined || isInScope(counted, action)) return `${name} needs ${describePermission(action)}`;
   const forKeys = { ...action, checksKeys: true };
-  if (!isInScope(scope, forKeys)) return `the scope of this token of ${name} lacks ${describePermission(action)}`;
+  if (!isInScope(scope, forKeys)) return `the scope of this token lacks ${describePermission(action)}`;
   if (!isInScope(counted, forKeys)) return describeHiddenPast(describeResource(action));
   const instead =
     action.operation === 'read'
