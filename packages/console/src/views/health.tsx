@@ -126,11 +126,11 @@ export function NodeLoads() {
     </td>
   );
   return (
-    <Table label="Load" frame="short" class="multiline" columns={['Node', 'CPU', 'Busiest thread', 'Memory', 'Sync time']}>
+    <Table label="Load" frame="short" class="multiline" columns={['Node', 'Host CPU', 'Busiest thread', 'Memory', 'Sync time']}>
       {useVerdict().nodes.map(({ nodeId, coresBusy, threadBusy, memory, drives }) => (
         <tr key={nodeId}>
           <th scope="row">{nodeId}</th>
-          {busy(`CPU of node ${nodeId}`, coresBusy)}
+          {busy(`Host CPU of node ${nodeId}`, coresBusy)}
           {busy(`Busiest thread of node ${nodeId}`, threadBusy)}
           <td>
             {size(memory.residentSize)} of {size(memory.limitSize)}
