@@ -4,6 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { allSymbols } from './model.mjs';
 
+// KafkaJS sets a timer with a negative delay, whichever broker it talks to, and Node.js would print a warning about it.
+process.removeAllListeners('warning');
+
 const { KAFKA: brokers = '', KAFKA_CA: ca = '', MILLRACE_USER: username = '', MILLRACE_PASSWORD: password = '' } = process.env;
 const kafka = new Kafka({
   brokers: brokers.split(','),
