@@ -1,7 +1,7 @@
 import { workerData } from 'node:worker_threads';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { GatewaySettings } from '../gateway/settings.js';
-import { isNotInstalled, loadServerLibrary, serverProblem, type Uws } from '../native/server-library.js';
+import { fallbackReason, loadServerLibrary, serverProblem, type Uws } from '../native/server-library.js';
 
 /** The `workerData` of a data thread: the settings that it needs before its first message arrives. */
 export type DataThreadData = Pick<GatewaySettings, 'httpServer'>;
@@ -26,10 +26,9 @@ export function chooseHttpServer({ httpServer }: GatewaySettings): Result<HttpCh
   if (httpServer === 'library') {
     return failed(`http-server=library needs ${serverProblem(loaded.error)}. Without that setting, the node runs on node:http`);
   }
-  const reason = isNotInstalled(loaded.error) ? 'is not installed' : `does not load: ${loaded.error}`;
   const cost = 'HTTP requests take more CPU, and Kafka and WebSocket traffic is not affected';
   return ok({
     library: undefined,
-    message: `serving HTTP with node:http, because uWebSockets.js ${reason}. ${cost}. docs/operating/install.md says how to install the library`,
+    message: `serving HTTP with node:http, because ${fallbackReason(loaded.error)}. ${cost}. docs/operating/install.md says how to install the library`,
   });
 }

@@ -36,8 +36,19 @@ export async function serverLibrary(): Promise<ServerLibrary> {
 }
 
 /** Whether a load error means that the library is absent, as it is in the release packages. */
-export function isNotInstalled(error: string): boolean {
+function isNotInstalled(error: string): boolean {
   return error.includes('Cannot find package');
+}
+
+/** Whether a load error means that the library is installed, but has no binary for this platform and Node.js version. */
+function lacksBinary(error: string): boolean {
+  return error.includes('Cannot find module');
+}
+
+/** Explains a load error to a user who did not ask for the library. */
+export function fallbackReason(error: string): string {
+  if (isNotInstalled(error)) return `${name} is not installed`;
+  return `${name} does not load: ${lacksBinary(error) ? 'it has no binary for this version of Node.js' : error}`;
 }
 
 const howToInstall = "follow docs/operating/install.md for its makers' build or, in a clone, run npm run build";
@@ -45,7 +56,7 @@ const howToInstall = "follow docs/operating/install.md for its makers' build or,
 /** Advice for fixing the given load error. */
 export function serverAdvice({ error, glibc }: Pick<ServerLibrary, 'error' | 'glibc'>, node: string): string {
   if (isNotInstalled(error)) return howToInstall;
-  if (/Cannot find module/.test(error)) {
+  if (lacksBinary(error)) {
     return `there is no build for Node ${node} on this platform: follow docs/operating/install.md for its makers' build`;
   }
   const wanted = /GLIBC_([\d.]+)/.exec(error)?.[1];

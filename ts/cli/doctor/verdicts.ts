@@ -1,7 +1,7 @@
 // The checks of `millrace doctor` for the machine. Each turns measured facts (facts.ts) into a row of the report: ok, a warning,
 // or a failure that would keep a node from running, with advice. They do no I/O, so tests can pass in any machine's facts.
 
-import { isNotInstalled, serverAdvice } from '../../native/server-library.js';
+import { fallbackReason, serverAdvice } from '../../native/server-library.js';
 import { directoryRows } from './directory-verdicts.js';
 import type { Facts, SyncFact } from './facts.js';
 import { microseconds, type Row, row, size } from './format.js';
@@ -57,8 +57,7 @@ function serverRow({ server, node }: Facts): Row {
   const { package: name, build, error } = server;
   if (error === '') return row(check, `uWebSockets.js (${name}, ${build})`);
   const advice = `everything works, but HTTP requests take more CPU. To use uWebSockets.js: ${serverAdvice(server, node)}`;
-  const reason = isNotInstalled(error) ? 'is not installed' : `does not load: ${error}`;
-  return row(check, `node:http, because uWebSockets.js ${reason}`, 'warn', advice);
+  return row(check, `node:http, because ${fallbackReason(error)}`, 'warn', advice);
 }
 
 /**
