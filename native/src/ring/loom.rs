@@ -13,8 +13,9 @@ use super::header::{Header, Identity};
 use super::layout::{FORMAT, LEASE_NONE, MAGIC};
 use super::sync::full_fence;
 use ::loom::cell::UnsafeCell;
-use ::loom::sync::Arc;
 use ::loom::thread;
+// Loom's own `Arc` panics if it is dropped after a model has failed, which would abort the tests that expect a failure.
+use std::sync::Arc;
 
 /// A fence that a test can disable.
 #[derive(Clone, Copy)]
