@@ -28,9 +28,9 @@ function blockDataThreads(pid: number, count: number): () => void {
   const tasks = `/proc/${pid}/task`;
   const read = (id: string, file: string) => readFileSync(`${tasks}/${id}/${file}`, 'utf8');
   const cpuTime = (id: string) => Number.parseInt(read(id, 'schedstat'), 10);
-  // Node's workers keep the name of the main thread, and the data threads are the busiest of them.
+  // Node gives all its workers the same name, and the data threads are the busiest of them.
   const threads = readdirSync(tasks)
-    .filter((id) => id !== String(pid) && read(id, 'comm') === read(String(pid), 'comm'))
+    .filter((id) => read(id, 'comm') === 'WorkerThread\n')
     .sort((a, b) => cpuTime(b) - cpuTime(a));
   expect(threads.length).toBeGreaterThanOrEqual(count);
   const ptrace = process.arch === 'x64' ? 101 : 117;
