@@ -32,6 +32,7 @@ test('the files of a release are enough to run a node', async () => {
   onTestFinished(() => rmSync(installed, { recursive: true }));
   writeProgramTree(installed);
   symlinkSync(process.execPath, join(installed, 'bin/node'));
+  symlinkSync(join(root, 'dist/millrace.node'), join(installed, 'dist/millrace.node'));
   const folder = await newDirectory();
   const command = join(folder, 'millrace');
   symlinkSync(join(installed, 'bin/millrace'), command);
