@@ -40,6 +40,19 @@ test('retries read-only requests after a lost connection', async () => {
   expect(await client.admin.listTopics()).toEqual([]);
 });
 
+test('a change goes to the next connection if the node says goodbye while the client reads its time', async () => {
+  const server = new ModelServer();
+  server.create('t');
+  const { client } = await connectToModel(server);
+  server.nowMs = () => {
+    server.nowMs = () => 0;
+    server.goodbye(0);
+    return 0;
+  };
+  await client.admin.deleteTopic('t');
+  expect([server.topics.size, server.requests]).toEqual([0, ['admin']]);
+});
+
 test('an unknown topic fails immediately unless this client just created it', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);

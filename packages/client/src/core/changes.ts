@@ -14,7 +14,7 @@ import type { ClientMessage } from '@millrace/protocol/proto/generated/messages'
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Body, Reply } from './connection/connection.js';
 import { type Context, withRetries } from './context.js';
-import type { MillraceError } from './errors.js';
+import { connectionLost, type MillraceError } from './errors.js';
 
 /** The time that a request has to reach the node. It doubles each time that a slow link makes the request miss it. */
 const firstTransitMs = 2_000;
@@ -81,7 +81,12 @@ export function sendChange<Name extends Body>(
 ): Promise<Reply<Name>> {
   const { connection } = context;
   return sendWithDeadline(context, timeoutMs, {
-    readNodeTime: async (ms) => (await connection.call({ ping: {} }, 'pong', ms)).nowMs,
+    async readNodeTime(ms) {
+      const { nowMs } = await connection.call({ ping: {} }, 'pong', ms);
+      // A node that has said goodbye still answers the ping. Failing here, and not in `send`, shows that nothing was sent.
+      if (connection.welcome === undefined) throw connectionLost(connection.lastFailure);
+      return nowMs;
+    },
     send: (deadlineMs, ms) => connection.request({ deadlineMs, ...body }, responseType, ms),
     isRetriable: (error, wasSent) => (wasSent ? isRepeatable(error) : error.retriable),
   });
