@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { library } from '../../support/gateway/transports.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { getFrom, socketFrom, tlsFrom, upgradeHeaders } from '../../support/security/from-address.js';
 import { connectAsAdmin, initSecure, startInitialized } from '../../support/security/init.js';
@@ -12,7 +13,7 @@ removeDirectoriesAfterwards();
 afterEach(killAll);
 
 const [attacker, other, proxy] = ['127.0.8.1', '127.0.8.2', '127.0.9.1'];
-const servers = ['--http-server node', '--http-server library'];
+const servers = ['--http-server node', ...(library === undefined ? [] : ['--http-server library'])];
 const start = async (options: string) => startNode(join(await newDirectory(), 'data'), options.split(' '));
 
 async function statusesOf(count: number, get: () => ReturnType<typeof getFrom>): Promise<readonly number[]> {
