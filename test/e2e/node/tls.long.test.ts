@@ -73,7 +73,8 @@ test.each([
   'on the %s path with --shards %s, slow readers get every byte from memory and from files',
   { timeout: 120_000 },
   async (path, shards) => {
-    const storage = ['--memory', '192MiB', '--journal', '8MiB', '--socket-send-buffer-bytes', '128KiB'];
+    // The least memory, so that most of the 20 MB have left the partition's ring.
+    const storage = ['--memory', shards === '1' ? '64MiB' : '96MiB', '--journal', '8MiB', '--socket-send-buffer-bytes', '128KiB'];
     const { node, openKafka, openWebSocket } = await securedNodeOn(path, [...storage, '--shards', shards]);
     const [kafka, live] = [await openKafka(), await openWebSocket()];
     await live.request({ createTopic: { name: topic, partitions: 1, configs: { 'segment.bytes': String(4 << 20) } } });
