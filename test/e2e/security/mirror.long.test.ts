@@ -40,7 +40,9 @@ async function clientOf(node: RunningNode, username: string) {
   return client;
 }
 
-test.each(sourceMechanisms)('a connection logs in again with %s before its session ends', async (mechanism) => {
+const passwordMechanisms = sourceMechanisms.filter((name) => name === 'PLAIN' || name.startsWith('SCRAM'));
+
+test.each(passwordMechanisms)('a connection logs in again with %s before its session ends', async (mechanism) => {
   let nowMs = 0;
   const sasl = { mechanism, username: 'bob', password };
   const settings = { bootstrap: [source.kafka], ssl: { ca: authority.ca }, sasl };
