@@ -101,6 +101,8 @@ class Attacker {
   readonly outcomes = new Map<string, Set<string>>();
   readonly sockets: Socket[] = [];
   isAttacking = true;
+  /** The key whose turns it takes. */
+  heldKey = keyOf('counter');
   readonly #name: string;
   readonly #index: number;
 
@@ -129,8 +131,10 @@ class Attacker {
 
   async #holdTurns(node: number): Promise<void> {
     const socket = await this.#open(node);
-    const getRecord = { topic: 'tasks', key: Buffer.from(keyOf('counter')), turnMs: 8000 };
-    for (; this.isAttacking; await sleep(1000)) this.#send(socket, 'turn', { getRecord });
+    // Without the claim of a conflict, a read takes a turn only if another client has one.
+    const read = { topic: 'tasks', turnMs: 8000, hasConflicted: true };
+    for (; this.isAttacking; await sleep(1000))
+      this.#send(socket, 'turn', { getRecord: { ...read, key: Buffer.from(this.heldKey) } });
   }
 
   async #openTableSlowly(): Promise<void> {
@@ -233,9 +237,11 @@ test('ten hostile teammates harm no honest call, and the logs name them', { time
   await large.ready();
   expect(large.size).toBe(1);
 
-  // The server's errors have named all ten. The nodes name those that have held the key, and the others' turns ended in the queue.
+  // The server's errors have named all ten. A node names a visitor that holds keys for more than a tenth of the time. While ten
+  // share one key through three nodes, perhaps none does, so each now takes a key of its own.
+  for (const [index, attacker] of attackers.entries()) attacker.heldKey = keyOf(`held/${index}`);
   const isNamedByNode = (name: string) => nodeLog().some((line) => line.includes('held keys') && line.includes(name));
-  await expect.poll(() => hostileNames.filter(isNamedByNode).length, patience).toBeGreaterThan(1);
+  await expect.poll(() => hostileNames.filter(isNamedByNode), patience).toEqual(hostileNames);
   for (const attacker of attackers) attacker.isAttacking = false;
   await Promise.all(attacks);
   await expect.poll(() => posts.size, patience).toBe(members.length * roundsCount + 1);

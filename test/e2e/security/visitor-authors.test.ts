@@ -133,7 +133,7 @@ test("a dead letter keeps its author, also if the record's value or other header
 
 test('a visitor that holds turns on all its connections does not block a key, and the log names it', async () => {
   const auth = await authOf('mallory');
-  const getRecord = { topic: 'tasks', key: Buffer.from('shared'), turnMs: 8000 };
+  const getRecord = { topic: 'tasks', key: Buffer.from('shared'), turnMs: 8000, hasConflicted: true };
   const sockets = await Promise.all(Array.from({ length: 16 }, () => socketOf(auth)));
   let isAttacking = true;
   const attack = async (socket: (typeof sockets)[number]) => {
