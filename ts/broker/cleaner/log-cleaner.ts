@@ -5,7 +5,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
-import { dataDirectories } from '../../model/drives.js';
+import { cleanerDefaults } from '../../model/config/sizing.js';
 import { cancelCleaning, type PassLimits } from '../../native/cleaning.js';
 import { diskSpace } from '../../native/system-files.js';
 import { CleanerPool } from './pool.js';
@@ -29,7 +29,7 @@ export class LogCleaner {
     onDriveOf: <T>(name: PartitionName, pass: (data: string) => Promise<T>) => Promise<T>,
     onFailed: (name: PartitionName) => void,
   ) {
-    const threadsCount = threadsCountOf(config);
+    const threadsCount = settingOf(config, 'log.cleaner.threads');
     this.#pool = new CleanerPool(threadsCount);
     this.#scheduler = new CleanerScheduler(
       {
@@ -62,8 +62,8 @@ export class LogCleaner {
   }
 }
 
-const drivesCountOf = (config: BrokerConfig) => dataDirectories(config.data).length;
-const threadsCountOf = (config: BrokerConfig) => config['log.cleaner.threads'] ?? drivesCountOf(config);
+const settingOf = (config: BrokerConfig, name: keyof ReturnType<typeof cleanerDefaults>) =>
+  config[name] ?? cleanerDefaults(config)[name];
 
 /**
  * The passes together may take half of the free disk space, after setting 1 % of the disk, at most 1 GiB, aside. They go on while
@@ -71,12 +71,12 @@ const threadsCountOf = (config: BrokerConfig) => config['log.cleaner.threads'] ?
  * releases a few MiB of reserved space so that the topics of offsets and transactions can be compacted.
  */
 function limitsOf(config: BrokerConfig, data: string): PassLimits {
-  const threadsCount = threadsCountOf(config);
+  const threadsCount = settingOf(config, 'log.cleaner.threads');
   const space = diskSpace(data);
   const { freeSize, totalSize } = space.ok ? space.value : { freeSize: 0, totalSize: 0 };
   const usable = Math.max(Math.min(freeSize, 4 << 20), freeSize - Math.min(totalSize / 100, 2 ** 30));
   return {
-    mapSizeMax: (config['log.cleaner.dedupe.buffer.size'] ?? drivesCountOf(config) * 2 ** 27) / threadsCount,
+    mapSizeMax: settingOf(config, 'log.cleaner.dedupe.buffer.size') / threadsCount,
     outputSizeMax: usable / 2 / threadsCount,
   };
 }

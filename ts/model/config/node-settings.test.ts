@@ -97,3 +97,9 @@ test('the current value of a limit is a number, or undefined once the limit is l
     currentSetting(config, { nodeConfigs: new Map([[allNodes, configs]]) }, name);
   expect([current({}), current({ [name]: '7' }), current({ [name]: '2147483647' })]).toEqual([5, 7, undefined]);
 });
+
+test("reports the log cleaner's defaults for the node's drives, because Kafka's tools fail on null", () => {
+  const settings = settingsOf({ data: '/a,/b,/c' });
+  expect(settings.get('log.cleaner.threads')).toMatchObject({ value: '3', source: 'default' });
+  expect(settings.get('log.cleaner.dedupe.buffer.size')).toMatchObject({ value: String(3 * 2 ** 27), source: 'default' });
+});

@@ -12,6 +12,7 @@ import { defaultConnectionsMax } from './connection-config.js';
 import { formatListener } from './listeners.js';
 import type { LogLevel } from './log-level.js';
 import { allNodes, dynamicConfigs, nodeConfigNameOf, nodeConfigNames } from './node-configs.js';
+import { cleanerDefaults } from './sizing.js';
 import { type TopicDefaultRow, topicDefaultRow } from './topic-defaults.js';
 
 /** What only a node itself knows about its settings. */
@@ -80,6 +81,7 @@ const typeOfKind = {
 /** Lists all settings under their Millrace names and their Kafka aliases, sorted by name. `memory` is the node's, in bytes. */
 export function nodeSettings(config: BrokerConfig, memory = 0): readonly NodeSetting[] {
   const defaults = defaultBrokerConfig();
+  const hostDefaults: Partial<BrokerConfig> = { ...cleanerDefaults(config), 'connections-max': defaultConnectionsMax(memory) };
   const own = Object.entries<SettingRow>(brokerSettings).flatMap(([key, row]): readonly NodeSetting[] => {
     const name = key as BrokerSettingName;
     if (row.kind === 'topic-default') return [topicDefault(name, row)];
@@ -88,8 +90,7 @@ export function nodeSettings(config: BrokerConfig, memory = 0): readonly NodeSet
     const setting = (shownName: string, textIn: (from: BrokerConfig) => string | undefined): NodeSetting => ({
       name: shownName,
       given: textIn(config) === textIn(defaults) ? undefined : textIn(config),
-      builtIn:
-        name === 'connections-max' ? String(defaultConnectionsMax(memory)) : (textIn(defaults) ?? noLimit ?? unsetValues[name]),
+      builtIn: textOf(hostDefaults[name]) ?? textIn(defaults) ?? noLimit ?? unsetValues[name],
       type: typeOfKind[row.kind],
       documentation: row.help,
       ...(shownName !== name && { aliasOf: name }),

@@ -1,6 +1,7 @@
-// The defaults of `shards` and `memory`, for a node and for `millrace tune`.
+// The defaults that depend on the host: `shards` and `memory`, for a node and for `millrace tune`, and those of the log cleaner.
 
-import { brokerSettings } from './broker-config.js';
+import { dataDirectories } from '../drives.js';
+import { type BrokerConfig, brokerSettings } from './broker-config.js';
 
 const MiB = 1 << 20;
 
@@ -27,4 +28,10 @@ export function defaultShards(coresCount: number, memory = Infinity, drivesCount
     brokerSettings.shards.max,
   );
   return drivesCount * Math.max(1, Math.floor(limit / drivesCount));
+}
+
+/** The log cleaner gets one thread and 128 MiB for each drive. */
+export function cleanerDefaults({ data }: BrokerConfig) {
+  const drivesCount = dataDirectories(data).length;
+  return { 'log.cleaner.threads': drivesCount, 'log.cleaner.dedupe.buffer.size': drivesCount * 128 * MiB };
 }
