@@ -69,6 +69,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     lines: [/^Metadata: names with auto-creation allowed .topics\[auto-created\]/],
   },
   { why: 'Only Millrace has an index by key.', lines: [/\[key\.index\]: only we$/] },
+  { why: 'Only Millrace has mirrors inside the broker.', lines: [/\[mirror\.link\]: only we$/] },
   { why: 'Only Millrace has state topics.', lines: [/\[key\.(partitioner|ttl\.ms)\]: only we$/] },
   { why: 'Only Millrace lets a topic opt out of record validation.', lines: [/\[record\.validation\]: only we$/] },
   {
