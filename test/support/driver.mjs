@@ -1,6 +1,5 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createInterface } from 'node:readline';
 
 /** @type {Set<Driver>} */
 const running = new Set();
@@ -42,7 +41,14 @@ export class Driver {
       this.#errors = (this.#errors + chunk).slice(-4000);
       onLog?.(chunk);
     });
-    createInterface({ input: this.#child.stdout }).on('line', (line) => this.#pending.shift()?.resolve(line));
+    // node:readline would also end a line at U+2028 and U+2029, which JSON allows inside strings.
+    let partial = '';
+    this.#child.stdout.setEncoding('utf8').on('data', (/** @type {string} */ chunk) => {
+      const [first = '', ...rest] = chunk.split('\n');
+      const lines = [partial + first, ...rest];
+      partial = lines.pop() ?? '';
+      for (const line of lines) this.#pending.shift()?.resolve(line);
+    });
     this.#closed = once(this.#child, 'close').then(
       ([code]) => this.#onExit(new Error(`${command} ${args.at(0)} exited with ${code}:\n${this.#errors}`)),
       (error) => this.#onExit(error),
