@@ -105,6 +105,8 @@ export class Gateway {
     this.#tables.onTopicsChanged(changed.map(({ name }) => name));
     this.operations.leaders.wake();
     this.#proxyServer.onViewChanged();
+    // This comes last, because the status depends on which leaders the proxy still needs.
+    this.web.reportStatus();
   }
 
   /** The owner of the keys of this thread's shard, exposed for the gateways of other threads. */

@@ -1,4 +1,4 @@
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout } from 'node:timers/promises';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -507,6 +507,8 @@ test('a node tells its clients to move while they need a leader behind a link th
   expect(await ping()).toMatchObject({ pong: { hasUnreachableLeader: false } });
   dropLargePackets(2);
   expect(await ping()).toMatchObject({ pong: { hasUnreachableLeader: true } });
+  // Native code answers one ping in each 500 ms, from its copy of the status. That copy must be up to date too.
+  await setTimeout(500);
   nodes.elect(0, 3);
   expect(await ping()).toMatchObject({ pong: { hasUnreachableLeader: false } });
 });

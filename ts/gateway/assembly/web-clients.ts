@@ -79,8 +79,7 @@ export class WebClients {
       clock,
       log,
     });
-    this.#reportStatus();
-    ports.cluster.onChange(() => this.#reportStatus());
+    this.reportStatus();
     operations.quotaEnforcer.onChange(() => {
       for (const connection of [...this.#connections.keys()]) connection.onQuotasChanged();
     });
@@ -118,11 +117,11 @@ export class WebClients {
       if (connections.has(connection)) connections.set(connection, nextMs);
     });
     this.server.onTime(nowMs);
-    this.#reportStatus();
+    this.reportStatus();
   }
 
   /** Gives native code the node's current status, which it includes when it responds to a client's ping. */
-  #reportStatus(): void {
+  reportStatus(): void {
     const { operations, ports } = this.#context;
     const { isIsolated, hasUnreachableLeader } = operations.leaders.reachability;
     const { binding } = ports.webSockets.fastPath.native;
