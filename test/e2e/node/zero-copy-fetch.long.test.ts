@@ -45,10 +45,11 @@ function batchOf(number: number): Uint8Array {
   return batch;
 }
 
-/** Starts a node, writes far more data than its rings hold, and returns it with a client. */
+/** Starts a node, writes more data than a shard's ring holds, and returns it with a client. */
 async function filledNode(options: readonly string[] = [], requestPath: RequestPath = 'fast', topicConfigs = {}) {
   const data = join(await newDirectory(), 'data');
-  const node = await startNode(data, ['--memory', '96MiB', '--journal', '8MiB', ...options], onPath(requestPath));
+  const memory = options.includes('--memory') ? [] : ['--memory', '192MiB'];
+  const node = await startNode(data, [...memory, '--journal', '8MiB', ...options], onPath(requestPath));
   const client = await KafkaSocket.open(node.kafka);
   const configs = Object.entries({ 'segment.bytes': 4 * mebibyte, ...topicConfigs }).map(([name, value]) => ({
     name,
@@ -132,7 +133,8 @@ function dropPages(path: string): void {
 }
 
 test('scattered evicted pages are read and verified again, and the fetch still uses sendfile', async () => {
-  const { node, client, data } = await filledNode([], 'fast', { durability: 'buffered' });
+  // With less memory, most records have left the ring.
+  const { node, client, data } = await filledNode(['--memory', '96MiB'], 'fast', { durability: 'buffered' });
   const readAll = async () => {
     for (let next = 0; next < count;) next = checkBatches((await fetched(client, next)).records, next);
     return sentFromFiles(node.url);
@@ -145,7 +147,7 @@ test('scattered evicted pages are read and verified again, and the fetch still u
 test('data from a previous run is verified on the first read and sent with sendfile afterwards', async () => {
   const { node, data } = await filledNode();
   await node.kill('SIGKILL');
-  const restarted = await startNode(data, ['--memory', '96MiB', '--journal', '8MiB']);
+  const restarted = await startNode(data, ['--memory', '192MiB', '--journal', '8MiB']);
   const client = await KafkaSocket.open(restarted.kafka);
   const readAll = async () => {
     for (let next = 0; next < count;) next = checkBatches((await fetched(client, next)).records, next);
@@ -165,7 +167,7 @@ async function coldNode(options: readonly string[], whileStopped?: (path: string
   const [path] = segmentsIn(filled.data) as [string];
   whileStopped?.(path);
   dropAllPages(path);
-  const node = await startNode(filled.data, ['--memory', '96MiB', '--journal', '8MiB', ...options], onPath(requestPath));
+  const node = await startNode(filled.data, ['--memory', '192MiB', '--journal', '8MiB', ...options], onPath(requestPath));
   return { node, path, client: await KafkaSocket.open(node.kafka) };
 }
 
