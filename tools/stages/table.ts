@@ -202,6 +202,8 @@ function fileStage(file: string): Stage {
   if (file.startsWith('test/fault/network/')) return unshared('net', stageIn('long'));
   // With a fraction of a core for their 96 data threads, the nodes miss their own timeouts and cannot reach each other.
   if (file.endsWith('/many-threads.long.test.ts')) return { ...stageIn('long'), runsAlone: true };
+  // Restarting nodes with 10,000 partitions fills two cores. With less, the cluster rightly warns of slow writes at the end.
+  if (file.endsWith('/aged.long.test.ts')) return { ...stageIn('long'), runsAlone: true };
   // These take the least of several counts. On a busy machine, every one of them can include the work of a timer.
   if (/\/(state|table)-costs\.long/.test(file)) return { ...stageIn('long'), runsAlone: true };
   // This test compiles the load generator, and its 20,000 visitors need two whole cores.
