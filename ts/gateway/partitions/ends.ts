@@ -44,7 +44,10 @@ export interface TopicEnds {
   sourceAgeMs: number;
 }
 
-/** Where `TopicEnds.offsets` has a partition's two offsets. Rust reads the same array. */
+/**
+ * Where `TopicEnds.offsets` has a partition's two offsets. Rust reads the same array. The loops over all partitions that run
+ * whenever a table opens do this arithmetic themselves, so that opening one makes no call for each partition.
+ */
 export const logStartIndex = (partition: number) => 2 * partition;
 export const lastStableIndex = (partition: number) => 2 * partition + 1;
 export const partitionAtIndex = (index: number) => index >> 1;
@@ -276,8 +279,8 @@ function addAnswer(lookup: Lookup, nodeId: number, ends: LeaderEnds): void {
     const route = lookup.topic.partitions[ends[at] as number];
     if (route?.leader !== nodeId || route.leaderEpoch !== ends[at + 1]) continue;
     const [lastStable, committedEnd] = [ends[at + 3] as number, ends[at + 4] as number];
-    lookup.offsets[logStartIndex(route.partition)] = ends[at + 2] as number;
-    lookup.offsets[lastStableIndex(route.partition)] = lastStable;
+    lookup.offsets[2 * route.partition] = ends[at + 2] as number;
+    lookup.offsets[2 * route.partition + 1] = lastStable;
     if (committedEnd > lastStable) lookup.hiddenEnds.set(route.partition, committedEnd);
   }
   if (--lookup.unansweredCount === 0) for (const done of lookup.callbacks) done(lookup);

@@ -274,7 +274,7 @@ export class TopicView implements CursorEventTarget {
     const { topic, offsets } = ends;
     this.#backdate(ends);
     this.#all.cursors.change().endBarrier(this.id, nameOfLogs(topic), offsets);
-    for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[logStartIndex(pass.partition)] ?? 0);
+    for (const { pass } of this.#partitions) pass.logStart = Math.max(pass.logStart, offsets[2 * pass.partition] ?? 0);
     for (const route of topic.partitions.slice(this.#partitions.length)) {
       const pass = new PartitionPass(route.partition, Math.max(0, offsets[logStartIndex(route.partition)] ?? 0));
       const partition = { pass, logEpoch: logEpochOf(route), feed: undefined, wait: undefined };
