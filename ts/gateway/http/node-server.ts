@@ -18,7 +18,8 @@ const serverOptions: ServerOptions = {
   // These timeouts also end a request that arrives byte by byte, and so is never idle.
   headersTimeout: idleMsMax,
   requestTimeout: 60_000,
-  connectionsCheckingInterval: 1000,
+  // Node checks those two with a timer that wakes every data thread, even without a connection. So each may be 10 s late.
+  connectionsCheckingInterval: idleMsMax,
   // The dispatcher rejects a request without a Host header.
   requireHostHeader: false,
 };
