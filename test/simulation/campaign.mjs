@@ -5,6 +5,7 @@ import { join, relative } from 'node:path';
 import { parseArgs } from 'node:util';
 import { dist } from '#paths';
 import { rareBranches } from './branches.mjs';
+import { directedPlans } from './directed-plans.mjs';
 import { planOf } from './plan.mjs';
 import { Simulator } from './simulator.mjs';
 
@@ -20,6 +21,7 @@ const { values: options } = parseArgs({
     seconds: { type: 'string', default: '60' },
     runs: { type: 'string' },
     plan: { type: 'string' },
+    workload: { type: 'string' },
     edit: { type: 'string', multiple: true, default: [] },
     timeline: { type: 'boolean', default: false },
     'keep-going': { type: 'boolean', default: false },
@@ -33,6 +35,9 @@ const runsForAllBranches = 300;
 /** After this many runs, a new process repeats the last one. That checks determinism, and frees what the runs have leaked. */
 const runsPerProcess = 25;
 
+/** If this many seeds in a row lack the wanted workload, its name is wrong. */
+const skippedSeedsMax = 1000;
+
 /** @type {import('./plan.mjs').Plan | undefined} */
 const givenPlan = options.plan === undefined ? undefined : JSON.parse(readFileSync(options.plan, 'utf8'));
 console.log('building the simulator; after a change to the Rust code, this takes about three minutes');
@@ -45,26 +50,24 @@ const runsMax = options.plan === undefined ? Number(options.runs ?? Number.POSIT
 const totals = Object.fromEntries(Object.keys(rareBranches).map((name) => [name, 0]));
 let [runsCount, failedCount, simulatedMs, cpuMs] = [0, 0, 0, 0];
 
-do {
-  const seed = Number((BigInt(options.seed) + BigInt(runsCount++)) % 2n ** 28n);
-  const plan = givenPlan ?? planOf(seed);
+for (const [name, plan] of plansToRun()) {
+  runsCount += 1;
   if (options.timeline) console.log(describePlan(plan));
   const outcome = await simulator.run(plan, { printsTimeline: options.timeline });
   [simulatedMs, cpuMs] = [simulatedMs + outcome.simulatedMs, cpuMs + outcome.cpuMs];
-  for (const [name, count] of Object.entries({ ...outcome.branches, ...outcome.counts }))
-    totals[name] = (totals[name] ?? 0) + count;
+  for (const [counted, count] of Object.entries({ ...outcome.branches, ...outcome.counts }))
+    totals[counted] = (totals[counted] ?? 0) + count;
   const [violation] = runsCount % runsPerProcess === 0 ? await repeat(plan, outcome) : outcome.violations;
   if (violation === undefined) {
     const size = `${plan.nodes.length} nodes, ${Math.round(outcome.simulatedMs / 1000)} s in ${Math.round(outcome.cpuMs / 1000)} s of CPU time`;
-    console.log(`seed ${plan.seed} passes: ${size}, trace ${outcome.digest.toString(16)}`);
-    continue;
+    console.log(`${name} passes: ${size}, trace ${outcome.digest.toString(16)}`);
+  } else {
+    failedCount += 1;
+    console.log(`${name} fails after ${(outcome.simulatedMs / 1000).toFixed(1)} s: ${violation.kind}: ${violation.description}`);
+    if (!options['keep-going'] && !options.timeline) await explain(name, plan, outcome);
   }
-  failedCount += 1;
-  console.log(
-    `seed ${plan.seed} fails after ${(outcome.simulatedMs / 1000).toFixed(1)} s: ${violation.kind}: ${violation.description}`,
-  );
-  if (!options['keep-going'] && !options.timeline) await explain(plan, outcome);
-} while ((failedCount === 0 || options['keep-going']) && runsCount < runsMax && performance.now() < endMs);
+  if ((failedCount > 0 && !options['keep-going']) || runsCount >= runsMax || performance.now() >= endMs) break;
+}
 simulator.close();
 
 if (runsCount > 1) {
@@ -77,6 +80,20 @@ console.log(`${Math.round(simulatedMs / 1000)} s simulated in ${Math.round(cpuMs
 console.log(`${runsCount} run, ${failedCount + unreached.length} failed`);
 process.exitCode = failedCount + unreached.length === 0 ? 0 : 1;
 
+/** @returns {Generator<[name: string, plan: import('./plan.mjs').Plan]>} */
+function* plansToRun() {
+  if (givenPlan !== undefined) yield [`seed ${givenPlan.seed}`, givenPlan];
+  /** @param {import('./plan.mjs').Plan} plan */
+  const hasWorkload = ({ load }) => load.workloads.some((name) => name === options.workload);
+  for (const [name, plan] of Object.entries(directedPlans)) if (hasWorkload(plan)) yield [`plan ${name}`, plan];
+  for (let [index, skippedCount] = [0n, 0]; skippedCount < skippedSeedsMax; index++) {
+    const plan = planOf(Number((BigInt(options.seed) + index) % 2n ** 28n));
+    skippedCount = options.workload === undefined || hasWorkload(plan) ? 0 : skippedCount + 1;
+    if (skippedCount === 0) yield [`seed ${plan.seed}`, plan];
+  }
+  throw Object.assign(new Error(`no seed has the workload "${options.workload}"`), { code: 'unknown-workload' });
+}
+
 /** @param {import('./plan.mjs').Plan} plan @param {import('./simulator.mjs').Outcome} outcome */
 async function repeat(plan, { violations, digest }) {
   simulator.restart();
@@ -84,15 +101,16 @@ async function repeat(plan, { violations, digest }) {
   return [{ kind: 'nondeterminism', description: 'a new process has a different trace for this seed' }];
 }
 
-/** @param {import('./plan.mjs').Plan} plan @param {import('./simulator.mjs').Outcome} outcome */
-async function explain(plan, outcome) {
+/** @param {string} name @param {import('./plan.mjs').Plan} plan @param {import('./simulator.mjs').Outcome} outcome */
+async function explain(name, plan, outcome) {
   console.log(`shrinking the plan, with up to ${options['shrink-runs']} more runs`);
   const smallest = await simulator.shrink(plan, outcome, Number(options['shrink-runs']));
-  const file = relative(process.cwd(), join(dist, 'simulation', `seed-${plan.seed}.json`));
+  const file = relative(process.cwd(), join(dist, 'simulation', `${name.replace(' ', '-')}.json`));
   writeFileSync(file, JSON.stringify(smallest, undefined, 1));
   console.log(describePlan(smallest));
   await simulator.run(smallest, { printsTimeline: true });
-  console.log(`Replay the seed with: npm run sim -- --target nodes --seed ${plan.seed} --runs 1 --timeline`);
+  if (name.startsWith('seed'))
+    console.log(`Replay the seed with: npm run sim -- --target nodes --seed ${plan.seed} --runs 1 --timeline`);
   console.log(`Replay the shrunk plan above with: npm run sim -- --target nodes --plan ${file} --timeline`);
 }
 

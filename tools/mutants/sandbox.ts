@@ -82,11 +82,14 @@ async function judgeBySimulator(mutant: Mutant): Promise<Verdict> {
       secondsMax: compileSecondsMax + searchSecondsMax,
       shows: 'progress',
     });
-  const { output } = await simulate('--edit', JSON.stringify(mutant), '--seconds', String(searchSecondsMax));
-  const [reason, seed] = /^seed (\d+) fails.*/m.exec(output) ?? [];
+  const only = mutant.workload === undefined ? [] : ['--workload', mutant.workload];
+  const { output } = await simulate('--edit', JSON.stringify(mutant), ...only, '--seconds', String(searchSecondsMax));
+  const [reason, seed] = /^(?:seed (\d+)|plan \w+) fails.*/m.exec(output) ?? [];
   if (!/^\d+ run, \d+ failed$/m.test(output)) throw new Error(`the simulator did not run\n${output}`);
-  if (reason === undefined || seed === undefined) return { isKilled: false, reason: 'all seeds passed' };
-  if ((await simulate('--seed', seed, '--runs', '1')).exitCode !== 0) throw new Error(`seed ${seed} also fails without a mutant`);
+  if (reason === undefined) return { isKilled: false, reason: 'all seeds passed' };
+  // simulation.test.ts shows that the directed plans pass without a mutant.
+  if (seed !== undefined && (await simulate('--seed', seed, '--runs', '1')).exitCode !== 0)
+    throw new Error(`seed ${seed} also fails without a mutant`);
   return { isKilled: true, reason };
 }
 

@@ -12,6 +12,8 @@ export interface Mutant {
   readonly replace: string;
   /** Full names of Rust tests, of which one must fail. For a TypeScript file it is `simulator`, of which any seed must fail. */
   readonly killedBy: readonly string[];
+  /** The simulator's workload that can notice the bug, if only one can. Plans without it are skipped. */
+  readonly workload?: string;
 }
 
 export const isTypeScript = ({ file }: Mutant) => file.endsWith('.ts');
@@ -32,6 +34,7 @@ function mutantsOf(name: string, rows: unknown): readonly Mutant[] {
     find: textOf(name, row['find']),
     replace: textOf(name, row['replace']),
     killedBy: linesOf(name, row['killedBy']),
+    ...('workload' in row && { workload: textOf(name, row['workload']) }),
   }));
 }
 
