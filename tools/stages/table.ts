@@ -393,17 +393,22 @@ const packageStages: readonly Stage[] = [
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
   ...filesIn('packages', 'contents libraries registry').map((file) => vitestStage(nameOf(file), 'packages', [file])),
   vitestStage('packages/arm64', 'packages', filesIn('packages', 'arm64'), 'arm64', 'chromium'),
-  {
-    ...vitestStage('packages/arm64-kernels', 'packages', filesIn('packages', 'arm64-kernels'), 'arm64', 'arm64Machine'),
-    secondsMax: 7200,
-  },
+  vitestStage('packages/arm64-kernels', 'packages', filesIn('packages', 'arm64-kernels'), 'arm64', 'arm64Machine'),
   ...filesIn('packages', 'bad-day connect install three-hosts').map((file) =>
     vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
   ),
   vitestStage('packages/runbooks', 'packages', filesIn('packages', 'runbooks'), 'debianContainer', 'postgres', 'faketime'),
   // This test needs the release tarball and Apache Kafka, but no container.
   vitestStage('packages/load', 'packages', filesIn('packages', 'load'), 'jvm'),
-].map(({ inputs: _, ...stage }: Stage): Stage => ({ ...stage, needs: ['micromamba', ...(stage.needs ?? [])], lane: 'packages' }));
+].map(
+  ({ inputs: _, ...stage }: Stage): Stage => ({
+    ...stage,
+    needs: ['micromamba', ...(stage.needs ?? [])],
+    lane: 'packages',
+    // On two shared cores, the emulated kernels, the playbook and the runbooks each take up to an hour.
+    secondsMax: 7200,
+  }),
+);
 
 /**
  * Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
