@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { buildableArchitectures } from '../../tools/release/architectures.js';
 import { root } from '../support/cli/command-wrapper.js';
 import { blocksOf } from '../support/cli/readme.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
@@ -157,5 +158,6 @@ describe('the tarball', () => {
 
 test('SHA256SUMS matches the files', () => {
   const output = execFileSync('sha256sum', ['--check', 'SHA256SUMS'], { cwd: join(root, 'dist/release'), encoding: 'utf8' });
-  expect(output.match(/: OK$/gm)).toHaveLength(7);
+  // Four npm packages and the API reference, and a tarball and a .deb for each architecture.
+  expect(output.match(/: OK$/gm)).toHaveLength(5 + 2 * buildableArchitectures().length);
 });
