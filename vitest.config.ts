@@ -1,6 +1,7 @@
 import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
-import { sourceCondition } from '#paths';
+import { dist, sourceCondition } from '#paths';
 
 // One project per kind of test. `npx vitest run FILE` finds the project of any file. The stages of `npm test` select projects
 // by name (tools/stages/table.ts), and table.test.ts checks that every test file belongs to exactly one.
@@ -16,6 +17,13 @@ const httpServer = { MILLRACE_HTTP_SERVER: process.env['MILLRACE_HTTP_SERVER'] ?
 /** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
+
+/**
+ * V8's cache of compiled code saves a fifth of the CPU that a node takes to start. Some long tests count function calls, which is
+ * imprecise in cached code, and the packages must run as they do for their users.
+ */
+const compileCache = { NODE_COMPILE_CACHE: join(dist, 'compile-cache') };
+const projectsWithoutCache = ['long', 'packages'];
 
 /** Tests import the sources of our packages, so that most of them need no build. */
 const ssr = { resolve: { conditions: [sourceCondition, 'node'] } };
@@ -35,6 +43,7 @@ function project(name: string, include: readonly string[], options: Options = {}
     KAFKA_JVM_PERFORMANCE_OPTS: '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC',
     ...(name !== 'packages' && httpServer),
     ...(!projectsThatDownload.includes(name) && withoutExtraCertificates),
+    ...(!projectsWithoutCache.includes(name) && compileCache),
   };
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
   return {
