@@ -9,9 +9,11 @@
 // 5. On a healthy cluster, a backup succeeds, the schedule goes on, and pruning leaves nothing behind.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { gunzipSync } from 'node:zlib';
 import { MillraceError } from '@millrace/client';
 import { type Admin, adminClient } from '@millrace/client/admin';
 import type { BackupJob } from '@millrace/protocol/admin/backup';
+import type { Manifest } from '../../ts/services/backup/bucket/manifest.js';
 import { bucket } from './bucket.js';
 import { oneOf } from './plan.mjs';
 import { scheduler } from './runtime/scheduler.js';
@@ -27,6 +29,12 @@ const lossReasons = ['no-object', 'damaged'];
 const idOf = (manifestKey: string) => manifestKey.slice(manifestKey.lastIndexOf('/') + 1, manifestKey.indexOf('.'));
 const listedIds = () => bucket.keysBelow(`${prefix}/manifests/`).map(idOf);
 
+/** Whether the backup ends between the markers of a transaction, which a restore must therefore abort. */
+function tearsCommit(backupId: string): boolean {
+  const [, stored] = [...bucket.objects].find(([key]) => key.startsWith(`${prefix}/manifests/${backupId}.`)) ?? [];
+  return stored !== undefined && (JSON.parse(gunzipSync(stored.bytes).toString()) as Manifest).excludedCommits.length > 0;
+}
+
 export class Backups implements Workload {
   readonly progress: Progress;
   readonly topics: readonly string[];
@@ -39,7 +47,7 @@ export class Backups implements Workload {
   readonly #backups = new Map<string, Expectation>();
   /** The manifests that the bucket has stored after their run had ended. As the guide says, pruning may have been there first. */
   readonly #lateIds = new Set<string>();
-  readonly #counts = { backups: 0, 'failed backups': 0, restores: 0, 'failed restores': 0 };
+  readonly #counts = { backups: 0, 'failed backups': 0, 'backups that tear a commit': 0, restores: 0, 'failed restores': 0 };
   #tasks: Promise<unknown> | undefined;
 
   constructor(context: WorkloadContext) {
@@ -76,15 +84,15 @@ export class Backups implements Workload {
     // A restore whose node was cut off goes on, and may have created its topic again.
     for (const { name } of await this.#admin.listTopics()) if (name.startsWith(topic)) await source.deleteTopic(name);
     const kept = this.#keptBackups();
-    for (const backupId of new Set(kept.length === 0 ? [] : [oneOf(this.#context.random, kept), ...kept.slice(-1)]))
-      await this.#restoreWithOffsets(backupId);
+    const tearing = kept.filter(tearsCommit);
+    this.#counts['backups that tear a commit'] = tearing.length;
+    const chosen = kept.length === 0 ? [] : [oneOf(this.#context.random, kept), ...kept.slice(-1), ...tearing.slice(-2)];
+    for (const backupId of new Set(chosen)) await this.#restoreWithOffsets(backupId);
     await this.#checkPruning();
     await source.checkNothingLeft();
   }
 
   #observe(method: string, key: string, isAbandoned: boolean): void {
-    // Only a transaction that commits while the backup takes its cut can be torn.
-    if (method === 'PUT' && key.startsWith(`${prefix}/data/`)) this.#source.burstCount ||= 3;
     if (!key.startsWith(`${prefix}/manifests/`)) return;
     const [id, newest] = [idOf(key), listedIds().slice(-this.#keep)];
     const hasRunEnded = isAbandoned && !bucket.objects.has(`${prefix}/leases/${id}`);
@@ -119,8 +127,13 @@ export class Backups implements Workload {
   }
 
   async #backUpRepeatedly(): Promise<void> {
-    const { random, report, isProducing } = this.#context;
-    for (await sleep(random.between(1000, 5000)); isProducing(); await sleep(random.between(500, 16_000))) {
+    const { plan, random, report, isProducing } = this.#context;
+    // Only a transaction that commits during the backup's cut can be torn. With a slow network and a burst of transactions, that
+    // happens in about one backup in ten. With a fast one it is too rare to be worth the work.
+    const seeksTears = plan.network.latencyMs >= 5;
+    const pause = () => sleep(random.between(500, seeksTears && random.chance(0.95) ? 600 : 16_000));
+    for (await sleep(random.between(1000, 5000)); isProducing(); await pause()) {
+      if (seeksTears) this.#source.burstCount = 10;
       const { timeMs } = this.#source.expectation;
       const request = { ...location, keep: this.#keep, copyTiered: random.chance(0.2), full: random.chance(0.1) };
       const job = await this.#run(this.#admin.createBackup(request), random.chance(0.1) ? random.between(1, 500) : undefined);

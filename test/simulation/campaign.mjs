@@ -84,7 +84,8 @@ process.exitCode = failedCount + unreached.length === 0 ? 0 : 1;
 function* plansToRun() {
   if (givenPlan !== undefined) yield [`seed ${givenPlan.seed}`, givenPlan];
   /** @param {import('./plan.mjs').Plan} plan */
-  const hasWorkload = ({ load }) => load.workloads.some((name) => name === options.workload);
+  const hasWorkload = ({ load }) =>
+    options.workload === 'transactions' ? load.transactorsCount > 0 : load.workloads.some((name) => name === options.workload);
   for (const [name, plan] of Object.entries(directedPlans)) if (hasWorkload(plan)) yield [`plan ${name}`, plan];
   for (let [index, skippedCount] = [0n, 0]; skippedCount < skippedSeedsMax; index++) {
     const plan = planOf(Number((BigInt(options.seed) + index) % 2n ** 28n));

@@ -5,13 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MillraceError } from '@millrace/client';
 import { type Admin, adminClient } from '@millrace/client/admin';
 import { oneOf } from './plan.mjs';
+import { scheduler } from './runtime/scheduler.js';
 import { Progress, type Workload, type WorkloadContext } from './workload.js';
 
 const [topic, group, config] = ['administered', 'administered', 'retention.bytes'];
 const firstValue = 2 ** 30;
 
 export async function startChanges(context: WorkloadContext): Promise<Workload> {
-  const { nodes, clients, login, random, report, isProducing, watch } = context;
+  const { plan, nodes, clients, login, random, report, isProducing, watch, onRiskyRequest } = context;
   const rest = adminClient(
     nodes.map((node) => node.address('gateway')),
     login,
@@ -28,8 +29,11 @@ export async function startChanges(context: WorkloadContext): Promise<Workload> 
   const raise = async (name: string, admins: readonly Admin[], write: (admin: Admin, value: number) => Promise<unknown>) => {
     progress.expect(name);
     for (let value = firstValue + 1; isProducing(); await sleep(random.between(10, 600))) {
-      const startedMs = performance.now();
-      if ((await attempt(write(oneOf(random, admins), value++).then(() => true))) === undefined) continue;
+      const [startedMs, chosen] = [performance.now(), oneOf(random, admins)];
+      // The SDK first asks for the node's time. After one network delay that question has arrived, and the change has not. A
+      // change over REST cannot be held back for long, because the node closes an idle HTTP connection.
+      if (chosen !== rest) scheduler.main.after(plan.network.latencyMs, onRiskyRequest);
+      if ((await attempt(write(chosen, value++).then(() => true))) === undefined) continue;
       counts['administrative changes'] += 1;
       progress.complete(name, startedMs);
     }

@@ -133,7 +133,7 @@ export class Clients {
   readonly #ackedOffsets = new Map<Send, Map<string, number>>();
   /** The values of each partition whose deletion has been requested. */
   readonly #deleted = new Map<string, readonly string[]>();
-  readonly #endWaiters: (() => void)[] = [];
+  readonly #riskyRequestWaiters: (() => void)[] = [];
   #deleter: Promise<Client> | undefined;
   #unacknowledgedCount = 0;
   #isProducing = true;
@@ -171,12 +171,13 @@ export class Clients {
     for (const { topic, ...rest } of topics) await admin.admin.createTopic(topic, { ...rest, replicationFactor });
     await this.keyReaders.createTopic(admin, replicationFactor, seed % 4 < 2);
     const [login, kafka] = [sdkLogin(this.#plan), kafkaSettings(this.#plan, this.#nodes)];
-    const onEnding = () => this.#endWaiters.splice(0).forEach((resolve) => void resolve());
+    const onRiskyRequest = () => this.#riskyRequestWaiters.splice(0).forEach((resolve) => void resolve());
     const transactors = Array.from({ length: load.transactorsCount }, (_, index) => {
       const isClassic = (seed + index) % 2 === 1;
       const connect = () =>
         isClassic ? connectClassicTransactor(this.#addresses, login, kafka) : connectSdkTransactor(this.#addresses, login);
-      const open = () => new SimulatedTransactor(connect, this.#random.between(0, 2 ** 31), load.transactionPauseMs, onEnding);
+      const open = () =>
+        new SimulatedTransactor(connect, this.#random.between(0, 2 ** 31), load.transactionPauseMs, onRiskyRequest);
       return [isClassic ? 'classic-transactor' : 'sdk-transactor', open];
     });
     await this.transactions?.start(admin, Object.fromEntries(transactors), seed);
@@ -216,6 +217,7 @@ export class Clients {
       connect: (options) => this.connect(options),
       isProducing: () => this.#isProducing,
       watch,
+      onRiskyRequest,
     };
     for (const name of load.workloads) this.workloads.push(await workloadStarters[name](context));
   }
@@ -276,9 +278,9 @@ export class Clients {
     return this.history.findLagging(ends, consumerNames, true);
   }
 
-  /** Resolves just before a client next asks to commit or to abort a transaction. */
-  untilTransactionEnds(): Promise<void> {
-    return new Promise((resolve) => this.#endWaiters.push(resolve));
+  /** Resolves just before a node receives a request that would do harm if it came late: an EndTxn, or an administrator's change. */
+  untilRiskyRequest(): Promise<void> {
+    return new Promise((resolve) => this.#riskyRequestWaiters.push(resolve));
   }
 
   /** Starts a new group, and describes it until it has read and committed a record. It needs no producer to be served. */

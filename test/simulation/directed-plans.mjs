@@ -14,10 +14,12 @@ const fault = (kind, victim, atMs, forMs, choice = 1) => ({ kind, victim, atMs, 
 /** @param {Fault[]} faults */
 const episodeOf = (...faults) => ({ faults, startsHealthy: true });
 
+/** @type {Plan['load']} */
+const lightLoad = { ...base.load, pauseMs: 1000, largeShare: 0, transactorsCount: 0, hasSingleNodeReaders: false, workloads: [] };
+
 /** Small nodes and a light load on the log. @param {Plan['load']['workloads']} workloads @param {Plan['episodes']} episodes @returns {Plan} */
 function lightPlan(workloads, episodes, hasSingleNodeReaders = false) {
-  const load = { ...base.load, pauseMs: 1000, largeShare: 0, transactorsCount: 0, hasSingleNodeReaders, workloads };
-  return { ...base, nodes: base.nodes.map(smallNode), load, episodes };
+  return { ...base, nodes: base.nodes.map(smallNode), load: { ...lightLoad, hasSingleNodeReaders, workloads }, episodes };
 }
 
 const elections = [4000, 5000, 6000].map((atMs) => fault('elect', 1, atMs, 1, 47_514));
@@ -28,6 +30,7 @@ export const directedPlans = {
     ['schedule', 'changes'],
     [
       episodeOf(fault('late-bytes', 2, 500, 14_000, 7919)),
+      episodeOf(fault('late-bytes', 1, 500, 14_000, 7919)),
       episodeOf(fault('late-bytes', 3, 500, 14_000, 15_838)),
       episodeOf(fault('start-ahead', 1, 500, 14_000)),
     ],
@@ -45,8 +48,32 @@ export const directedPlans = {
     // With four nodes, writes go on while a node without a replica is cut off.
     nodes: Array.from({ length: 4 }, smallNode),
   },
+  // A leader that wakes up finds requests that were sent after its successor had acknowledged a write.
+  staleLeaders: {
+    ...lightPlan(
+      ['updates'],
+      [1, 2, 3].map((node) => episodeOf(fault('pause', node, 500, 6000))),
+      true,
+    ),
+    // With this seed, the topic that is read by key is a state topic.
+    seed: 2060,
+  },
+  // The choice 87_109 holds back the requests to all nodes. The slow network keeps a transaction open most of the time.
+  lateCommits: {
+    ...lightPlan([], Array(6).fill(episodeOf(fault('late-bytes', 1, 500, 5000, 87_109)))),
+    // With this seed, the transactor uses the classic Kafka protocol.
+    seed: 2061,
+    network: { ...base.network, latencyMs: 20 },
+    load: { ...lightLoad, transactorsCount: 1, transactionPauseMs: 0 },
+  },
   // The choice 32 makes half of the PUTs late.
   backups: lightPlan(['backups'], [episodeOf(fault('bucket-errors', 1, 6000, 5000, 32), fault('kill', 1, 8000, 8000))]),
+  // Many backups on a slow network, so that commits fall into their cuts. With this seed, none is pruned before the end. The
+  // election only makes the episode last.
+  tornBackups: {
+    ...lightPlan(['backups'], [episodeOf(fault('elect', 1, 40_000, 1, 47_514))]),
+    network: { ...base.network, latencyMs: 5 },
+  },
   mirrors: lightPlan(
     ['schemas', 'mirror-in'],
     [episodeOf(fault('kill', 1, 500, 3000), fault('restart', remoteNodeId, 2000, 3000), fault('isolate-peers', 2, 5000, 3000))],

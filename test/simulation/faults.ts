@@ -292,8 +292,8 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   reset: ({ victim: { process } }) => process && void network.resetConnections(process),
 
   async 'late-bytes'({ nodes, victim, others, clients, random, forMs, say }) {
-    // Chance alone would seldom hold back an EndTxn.
-    if (clients.transactions !== undefined) await Promise.race([clients.untilTransactionEnds(), sleep(2000)]);
+    // Chance alone would seldom hold back such a request.
+    await Promise.race([clients.untilRiskyRequest(), sleep(2000)]);
     const isOfClients = others.length === 0 || random.chance(0.75);
     const abandonedMs = forMs + random.between(0, random.pick([2000, 10_000, 120_000]));
     const receivers = isOfClients ? (random.chance(0.5) ? nodes : [victim]) : others;

@@ -7,6 +7,8 @@ import { Progress, type Workload, type WorkloadContext } from './workload.js';
 
 const topic = 'reminders';
 const delaysMs = [300, 1500, 4000];
+/** Longer than a run, but shorter than the error of a wrong clock. */
+const distantMs = 3_600_000;
 /** Nodes read their clocks in whole milliseconds, and measure each other's over links with a delay. */
 const toleranceMs = 20;
 
@@ -95,6 +97,9 @@ export async function startSchedule({ nodes, clients, random, report, isProducin
   watch('job reader', read());
   await clients[0].schedule({ topic, value: 'tick' }, { id: 'tick', everyMs: 2000 });
   progress.expect('repeating job');
+  // The other jobs are due by the time that a cluster has restarted, so only this one shows a start with a clock that is ahead.
+  versions.set('distant', { value: 'distant', earliestMs: performance.now() + distantMs, allowedCount: 1, arrivedCount: 0 });
+  await clients[0].schedule({ topic, value: 'distant' }, { id: 'distant', delayMs: distantMs });
   for (const [index, client] of clients.entries())
     for (const id of 'ab') watch('job caller', drive(client, `job of client ${index}`, `${id}${index}`));
   const findUnfinished = async () => {

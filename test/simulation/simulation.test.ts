@@ -31,6 +31,17 @@ test('late requests undo no later job or change, and jobs go on after a start wi
   expect(counts).toMatchObject({ 'cancelled jobs': expect.toSatisfy((count) => count > 0) });
 });
 
+test('a late EndTxn does not end the next transaction', async () => {
+  const { violations, counts } = await simulator.run(directedPlans.lateCommits);
+  expect(violations).toEqual([]);
+  expect(counts.transactions).toBeGreaterThan(0);
+});
+
+test('a leader that wakes up after it was replaced answers no get with an old value', async () => {
+  const { violations } = await simulator.run(directedPlans.staleLeaders);
+  expect(violations).toEqual([]);
+});
+
 test('a live table is never behind, a node that starts on a hung drive hands over, and no request is skipped early', async () => {
   const { violations } = await simulator.run(directedPlans.liveTables);
   expect(violations).toEqual([]);
@@ -40,6 +51,12 @@ test('tiered records stay readable and backups restore whole, through a crash an
   const { violations, counts } = await simulator.run(directedPlans.backups);
   expect(violations).toEqual([]);
   for (const name of ['uploaded segments', 'backups', 'restores']) expect(counts[name], name).toBeGreaterThan(0);
+});
+
+test('a backup that ends between the markers of a commit restores none of that transaction', async () => {
+  const { violations, counts } = await simulator.run(directedPlans.tornBackups);
+  expect(violations).toEqual([]);
+  expect(counts['restores']).toBeGreaterThan(0);
 });
 
 test('the schema registry stays linearizable, and mirrors copy exactly, while nodes on both sides fail', async () => {

@@ -260,7 +260,7 @@ export class TieredTopic implements Workload {
           for (const [partition, { offset }] of sent.entries()) write.offsets.set(partition, offset ?? -1);
           tx.sendOffsets({ groupId: group, offsets: [{ topic, partition: 0, offset: (sent[0]?.offset ?? 0) + 1 }] });
           // A transaction that stays open spans segments.
-          if (this.burstCount === 0) await sleep(random.pick([1, 1, 1, 4000]) * random.next());
+          await this.#pauseUnlessBurst(random.pick([1, 1, 1, 4000]) * random.next());
           if (random.chance(0.25)) throw abortion;
           write.state = 'sent';
         });
@@ -276,11 +276,15 @@ export class TieredTopic implements Workload {
           producer = open();
         }
       }
-      for (let count = random.between(1, 40); count > 0 && this.burstCount === 0; count--) await sleep(100);
+      await this.#pauseUnlessBurst(random.between(100, 4000));
       this.burstCount = Math.max(0, this.burstCount - 1);
     }
     // This ends a transaction whose outcome is unknown.
     await this.settle('stuck', () => producer.initTransactions().then(() => undefined));
+  }
+
+  async #pauseUnlessBurst(pauseMs: number): Promise<void> {
+    for (let leftMs = pauseMs; leftMs > 0 && this.burstCount === 0; leftMs -= 100) await sleep(Math.min(leftMs, 100));
   }
 
   async #readRepeatedly(): Promise<void> {

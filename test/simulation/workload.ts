@@ -27,6 +27,8 @@ export interface WorkloadContext {
   isProducing(): boolean;
   /** Reports a violation if the task rejects. */
   watch(name: string, task: Promise<unknown>): void;
+  /** Announces a request that would do harm if it came late, so that a fault can hold it back. */
+  onRiskyRequest(): void;
 }
 
 export interface Workload {

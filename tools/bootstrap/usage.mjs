@@ -60,7 +60,7 @@ With --target nodes, simulates whole clusters (docs/internals/simulator.md), and
   --runs N         stop after N seeds
   --timeline       print every fault and every line that a node logs
   --plan FILE      run a saved plan instead of a seed
-  --workload NAME  run only the directed plans and the seeds that have this workload, such as access
+  --workload NAME  run only the directed plans and the seeds that have this workload, such as access or transactions
   --keep-going     go on after a failure, without shrinking
   --shrink-runs N  the most runs that shrinking may take (default: 40)`,
     example: 'npm run sim -- --target crashes --seconds 10',
