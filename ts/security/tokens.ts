@@ -217,7 +217,12 @@ export class Tokens {
     const unverified = objectIn(token.split('.')[1] ?? '') ?? {};
     const sets = listRuleSets(cluster.view.security.tables);
     const set = sets.find((each) => isMeantFor(each, unverified));
-    if (set !== undefined) return this.#verifyVisitor(host, token, header, set);
+    if (set !== undefined) {
+      const login = await this.#verifyVisitor(host, token, header, set);
+      // A login under a set that has changed meanwhile would be rejected, although the new set may accept the token.
+      const isOutdated = login.ok && findRuleSet(cluster.view.security.tables, set.name) !== set;
+      return isOutdated ? this.#verifyProvided(host, token, header) : login;
+    }
     if (provider === undefined || (unverified['iss'] !== provider.issuer && sets.length > 0)) return noRuleSet(unverified);
     const { issuer, audiences, clockSkewSeconds: clockTolerance, nameClaim } = provider;
     const options = { issuer, audience: [...audiences], clockTolerance };

@@ -311,6 +311,20 @@ describe('tokens of an identity provider', () => {
       expect(ends).toMatchObject([{ error: 'session-ended' }]);
       expect([valueIn(await fixture.use()).principal.scope, loadsCount]).toEqual([[], 1]);
     });
+
+    test('are judged by the new set if it changes while their signature is being checked', async () => {
+      const fixture = await withRules();
+      const token = await sign({ iat: now });
+      const logInDuring = (set: typeof fixture.set) => {
+        const login = fixture.authenticator.token({ ...client, protocol: 'websocket' }, token);
+        fixture.storeRuleSet('shop', set);
+        return login;
+      };
+      const changed = valueIn(await logInDuring({ ...fixture.set, readTopics: [] }));
+      expect([changed.principal.scope, endsOf(fixture, changed)]).toEqual([[], []]);
+      const withoutKeys = { ...fixture.set, jwksUrl: 'http://127.0.0.1:1/keys' };
+      expect(errorIn(await logInDuring(withoutKeys))).toBe('overloaded');
+    });
   });
 
   const publicPem = pairs.RS256.publicKey.export({ type: 'spki', format: 'pem' });
