@@ -1,4 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
+import type { DriveState } from '@millrace/protocol/admin/cluster-status';
+import { retryOf } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
 import type { ShardAssignment } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
@@ -8,6 +10,8 @@ import { alterTopic, deleteTopic } from '../commands/alter-topic.js';
 import { deltaOf, TestCluster } from '../commands/cluster.fixture.js';
 import { moveToShards } from '../commands/move-to-shards.js';
 import { alterTopicDefaults } from '../commands/topic-defaults.js';
+import { decide } from '../controller/requests.js';
+import type { ControllerSettings } from '../controller/settings.js';
 import { emptyImage } from '../metadata/image.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { View } from '../view.js';
@@ -234,4 +238,27 @@ test("a replica whose move hangs holds up the changes of its own topic, and no o
   const other = cluster.create('other', { assignments: [ledHere] });
   const assigned = harness.assignments.flatMap(({ assignment }) => [...assignment.host, ...assignment.remove]);
   expect(assigned.map(({ topicId }) => topicId)).toEqual([other]);
+});
+
+test('a leader without a successor tells producers to retry after a disk failure, unless it has the only replica', () => {
+  const harness = new Harness();
+  const { cluster, publisher, view } = harness;
+  const drivesIn = (state: DriveState) =>
+    [1, 2].map((id) => ({ id, path: `/${id}`, state, shardsCount: 1, totalSize: 300, freeSize: 100 }));
+  const retries = (field: 'offlineReason' | 'produceRejection') =>
+    ['replicated', 'single'].map((name) => view.topic(name)?.partitions[0]?.[field]).map((each) => each && retryOf(each));
+  cluster.start(1, { drives: drivesIn('online') });
+  harness.started();
+  cluster.create('replicated', { assignments: [ledHere] });
+  cluster.create('single', { assignments: [[1]] });
+  for (let next = harness.assignments.shift(); next !== undefined; next = harness.assignments.shift()) {
+    const results = next.assignment.host.map((name) => ({ ...name, failure: { error: 'storage-failed' } as const }));
+    publisher.assigned(next.number, next.assignment.shard, results);
+  }
+  expect(retries('offlineReason')).toEqual(['refresh', 'never']);
+
+  cluster.fence(2);
+  const body = { ...cluster.run(1), drives: drivesIn('failed') };
+  cluster.commit(decide(cluster.image, { name: 'reportDrives', body }, {} as ControllerSettings));
+  expect(retries('produceRejection')).toEqual(['refresh', 'never']);
 });

@@ -7,7 +7,7 @@
 // publisher.ts calls it.
 
 import { isDeepStrictEqual } from 'node:util';
-import type { Failure } from '@millrace/protocol/errors';
+import { type Failure, withFailover } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
@@ -91,7 +91,7 @@ export class ViewPublisher {
       const status = {
         ...(fullReplicas.length > 0 && { fullReplicas }),
         ...(produceRejection && { produceRejection }),
-        ...localStatus(result, leader === nodeId),
+        ...localStatus(result, leader === nodeId, state),
         ...(driveFailure && !hasShard && { offlineReason: driveFailure }),
         ...(this.#layout.locations?.get(topicId)?.get(partition)?.isMoving && { isMoving: true as const }),
         ...(reassignment && { reassignment }),
@@ -233,7 +233,13 @@ export class ViewPublisher {
 function failureOfDrive({ nodes }: Image, nodeId: number, state: PartitionImage): Failure | undefined {
   const drive = driveOfReplica(nodes.get(nodeId), state);
   if (drive === undefined || drive.state === 'online') return undefined;
-  return { error: drive.state === 'full' ? 'disk-full' : 'storage-failed', message: describeDrive(nodeId, drive) };
+  const error = drive.state === 'full' ? 'disk-full' : 'storage-failed';
+  return forClients({ error, message: describeDrive(nodeId, drive) }, state);
+}
+
+/** A leader stays on a failed disk while it has no successor. Clients should wait for one, if there is another replica. */
+function forClients(failure: Failure, { replicas }: PartitionImage): Failure {
+  return replicas.length > 1 ? withFailover(failure) : failure;
 }
 
 function fullDisksOf({ nodes }: Image): string {
@@ -271,10 +277,11 @@ function changedGroupConfigs({ groupConfigs: before }: Image, { groupConfigs: af
 function localStatus(
   result: HostResult | undefined,
   isLeader: boolean,
+  state: PartitionImage,
 ): Pick<PartitionRoute, 'handle' | 'followerHandle' | 'offlineReason' | 'produceRejection'> {
   if (result === undefined) return { handle: noHandle };
-  if (!('handle' in result)) return isLeader ? { handle: noHandle, offlineReason: result.failure } : { handle: noHandle };
+  if (!('handle' in result)) return { handle: noHandle, ...(isLeader && { offlineReason: forClients(result.failure, state) }) };
   const { handle } = result;
   if (!isLeader) return { handle: noHandle, followerHandle: handle };
-  return 'failure' in result ? { handle, produceRejection: result.failure } : { handle };
+  return 'failure' in result ? { handle, produceRejection: forClients(result.failure, state) } : { handle };
 }
