@@ -59,8 +59,12 @@ export class BrokerFetcher {
     queueMicrotask(() => void this.#run());
   }
 
-  get isClosed(): boolean {
-    return this.#connection.isClosed;
+  /**
+   * Whether the loop still fetches for a partition. One that all its partitions have left must get no new ones. Its broker may
+   * have lost power, and then its last fetch waits for a minute, even if the broker is back by then.
+   */
+  get isInUse(): boolean {
+    return !this.#connection.isClosed && this.#attachments.some(isCurrent);
   }
 
   add(attachment: Attachment): void {

@@ -51,8 +51,9 @@ export class MirrorCopier {
     for (const [key, copier] of this.#copiers) if (!wanted.has(key)) void this.#remove(key, copier);
     for (const [key, target] of wanted) if (!this.#copiers.has(key)) this.#add(key, target);
     for (const [broker, fetcher] of this.#fetchers) {
-      if (wanted.size === 0) fetcher.close();
-      if (fetcher.isClosed) this.#fetchers.delete(broker);
+      if (fetcher.isInUse) continue;
+      fetcher.close();
+      this.#fetchers.delete(broker);
     }
     const opening = this.copiers.filter(({ needsOpening }) => needsOpening).slice(0, opensPerTickMax);
     if (opening.length > 0) void Promise.all(opening.map((copier) => copier.open())).then(() => this.#findLeaders());
@@ -110,8 +111,11 @@ export class MirrorCopier {
       const attachment = copier.attach(metadata);
       if (attachment === undefined) return;
       const fetcher = this.#fetchers.get(attachment.broker);
-      if (fetcher?.isClosed === false) fetcher.add(attachment);
-      else this.#fetchers.set(attachment.broker, new BrokerFetcher(this.#ports, attachment));
+      if (fetcher?.isInUse) fetcher.add(attachment);
+      else {
+        fetcher?.close();
+        this.#fetchers.set(attachment.broker, new BrokerFetcher(this.#ports, attachment));
+      }
     } catch (error) {
       copier.fail(error);
     }
