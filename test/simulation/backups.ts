@@ -29,7 +29,10 @@ const lossReasons = ['no-object', 'damaged'];
 const idOf = (manifestKey: string) => manifestKey.slice(manifestKey.lastIndexOf('/') + 1, manifestKey.indexOf('.'));
 const listedIds = () => bucket.keysBelow(`${prefix}/manifests/`).map(idOf);
 
-/** Whether the backup ends between the markers of a transaction, which a restore must therefore abort. */
+/**
+ * Whether the backup has a transaction's commit marker in one partition, but ends before its marker in another. The manifest
+ * lists such transactions, and a restore must abort them in all partitions.
+ */
 function tearsCommit(backupId: string): boolean {
   const [, stored] = [...bucket.objects].find(([key]) => key.startsWith(`${prefix}/manifests/${backupId}.`)) ?? [];
   return stored !== undefined && (JSON.parse(gunzipSync(stored.bytes).toString()) as Manifest).excludedCommits.length > 0;
@@ -128,8 +131,8 @@ export class Backups implements Workload {
 
   async #backUpRepeatedly(): Promise<void> {
     const { plan, random, report, isProducing } = this.#context;
-    // Only a transaction that commits during the backup's cut can be torn. With a slow network and a burst of transactions, that
-    // happens in about one backup in ten. With a fast one it is too rare to be worth the work.
+    // A backup gets part of a transaction only if that commits while the backup reads the partitions' end offsets. On a slow
+    // network, many backups and back-to-back transactions make that happen in about one backup in ten. On a fast one it stays rare.
     const seeksTears = plan.network.latencyMs >= 5;
     const pause = () => sleep(random.between(500, seeksTears && random.chance(0.95) ? 600 : 16_000));
     for (await sleep(random.between(1000, 5000)); isProducing(); await pause()) {

@@ -30,8 +30,8 @@ export async function startChanges(context: WorkloadContext): Promise<Workload> 
     progress.expect(name);
     for (let value = firstValue + 1; isProducing(); await sleep(random.between(10, 600))) {
       const [startedMs, chosen] = [performance.now(), oneOf(random, admins)];
-      // The SDK first asks for the node's time. After one network delay that question has arrived, and the change has not. A
-      // change over REST cannot be held back for long, because the node closes an idle HTTP connection.
+      // The SDK sends a ping to get the node's time, and then the change. Waiting one network delay lets the ping through, so that
+      // `late-bytes` delays the change itself. REST is left out: the node would close the idle connection before it arrived.
       if (chosen !== rest) scheduler.main.after(plan.network.latencyMs, onRiskyRequest);
       if ((await attempt(write(chosen, value++).then(() => true))) === undefined) continue;
       counts['administrative changes'] += 1;

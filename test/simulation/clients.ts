@@ -278,7 +278,10 @@ export class Clients {
     return this.history.findLagging(ends, consumerNames, true);
   }
 
-  /** Resolves just before a node receives a request that would do harm if it came late: an EndTxn, or an administrator's change. */
+  /**
+   * Resolves when a client next sends an EndTxn, a config change or an admin's offset commit, before the node has received it.
+   * The `late-bytes` fault then delays that request, to check that it cannot end a later transaction or overwrite a newer value.
+   */
   untilRiskyRequest(): Promise<void> {
     return new Promise((resolve) => this.#riskyRequestWaiters.push(resolve));
   }

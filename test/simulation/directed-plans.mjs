@@ -48,7 +48,8 @@ export const directedPlans = {
     // With four nodes, writes go on while a node without a replica is cut off.
     nodes: Array.from({ length: 4 }, smallNode),
   },
-  // A leader that wakes up finds requests that were sent after its successor had acknowledged a write.
+  // Each node is frozen until others lead its partitions. It then resumes with `get` requests waiting, and must not answer
+  // them from its outdated log.
   staleLeaders: {
     ...lightPlan(
       ['updates'],
@@ -58,7 +59,8 @@ export const directedPlans = {
     // With this seed, the topic that is read by key is a state topic.
     seed: 2060,
   },
-  // The choice 87_109 holds back the requests to all nodes. The slow network keeps a transaction open most of the time.
+  // A delayed EndTxn arrives during the producer's next transaction, which the slow network keeps open for long. The last
+  // argument of the fault is its seed, and 87_109 makes it delay the requests to all nodes.
   lateCommits: {
     ...lightPlan([], Array(6).fill(episodeOf(fault('late-bytes', 1, 500, 5000, 87_109)))),
     // With this seed, the transactor uses the classic Kafka protocol.
@@ -68,8 +70,8 @@ export const directedPlans = {
   },
   // The choice 32 makes half of the PUTs late.
   backups: lightPlan(['backups'], [episodeOf(fault('bucket-errors', 1, 6000, 5000, 32), fault('kill', 1, 8000, 8000))]),
-  // Many backups on a slow network, so that commits fall into their cuts. With this seed, none is pruned before the end. The
-  // election only makes the episode last.
+  // Many backups on a slow network, so that some end between a transaction's commit markers. With the plan's seed, all backups
+  // are kept until the final restores. The harmless election at 40 s only sets the length of the run.
   tornBackups: {
     ...lightPlan(['backups'], [episodeOf(fault('elect', 1, 40_000, 1, 47_514))]),
     network: { ...base.network, latencyMs: 5 },

@@ -292,7 +292,7 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   reset: ({ victim: { process } }) => process && void network.resetConnections(process),
 
   async 'late-bytes'({ nodes, victim, others, clients, random, forMs, say }) {
-    // Chance alone would seldom hold back such a request.
+    // At a random moment, no EndTxn or admin request is likely to be on its way, so wait for one.
     await Promise.race([clients.untilRiskyRequest(), sleep(2000)]);
     const isOfClients = others.length === 0 || random.chance(0.75);
     const abandonedMs = forMs + random.between(0, random.pick([2000, 10_000, 120_000]));

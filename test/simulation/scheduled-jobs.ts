@@ -7,7 +7,7 @@ import { Progress, type Workload, type WorkloadContext } from './workload.js';
 
 const topic = 'reminders';
 const delaysMs = [300, 1500, 4000];
-/** Longer than a run, but shorter than the error of a wrong clock. */
+/** One hour. A run lasts minutes, so a job with this delay runs only if a node trusts a clock that a fault has set hours ahead. */
 const distantMs = 3_600_000;
 /** Nodes read their clocks in whole milliseconds, and measure each other's over links with a delay. */
 const toleranceMs = 20;
@@ -97,7 +97,8 @@ export async function startSchedule({ nodes, clients, random, report, isProducin
   watch('job reader', read());
   await clients[0].schedule({ topic, value: 'tick' }, { id: 'tick', everyMs: 2000 });
   progress.expect('repeating job');
-  // The other jobs are due by the time that a cluster has restarted, so only this one shows a start with a clock that is ahead.
+  // This job must never run. The others are delayed by at most 4 s, which is less than a restart takes. So they cannot show that
+  // a node has restarted with its clock ahead and runs jobs early.
   versions.set('distant', { value: 'distant', earliestMs: performance.now() + distantMs, allowedCount: 1, arrivedCount: 0 });
   await clients[0].schedule({ topic, value: 'distant' }, { id: 'distant', delayMs: distantMs });
   for (const [index, client] of clients.entries())

@@ -27,7 +27,10 @@ export interface WorkloadContext {
   isProducing(): boolean;
   /** Reports a violation if the task rejects. */
   watch(name: string, task: Promise<unknown>): void;
-  /** Announces a request that would do harm if it came late, so that a fault can hold it back. */
+  /**
+   * Call this while a request is on its way that could undo later work, such as a config change. The `late-bytes` fault waits for
+   * the call, and then delays that request until the client has retried it and sent newer ones.
+   */
   onRiskyRequest(): void;
 }
 

@@ -219,7 +219,8 @@ export class Tokens {
     const set = sets.find((each) => isMeantFor(each, unverified));
     if (set !== undefined) {
       const login = await this.#verifyVisitor(host, token, header, set);
-      // A login under a set that has changed meanwhile would be rejected, although the new set may accept the token.
+      // If an admin changed the rule set during the signature check, verify the token again under the new rules. The
+      // authenticator rejects a login that has the old ones.
       const isOutdated = login.ok && findRuleSet(cluster.view.security.tables, set.name) !== set;
       return isOutdated ? this.#verifyProvided(host, token, header) : login;
     }

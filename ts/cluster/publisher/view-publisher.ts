@@ -237,7 +237,10 @@ function failureOfDrive({ nodes }: Image, nodeId: number, state: PartitionImage)
   return forClients({ error, message: describeDrive(nodeId, drive) }, state);
 }
 
-/** A leader stays on a failed disk while it has no successor. Clients should wait for one, if there is another replica. */
+/**
+ * Makes a disk error retriable if the partition has other replicas. A leader whose disk has failed stays the leader while no other
+ * replica can be elected. One may return and take over, so clients should keep retrying. With one replica, the error is final.
+ */
 function forClients(failure: Failure, { replicas }: PartitionImage): Failure {
   return replicas.length > 1 ? withFailover(failure) : failure;
 }

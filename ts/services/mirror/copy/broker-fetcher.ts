@@ -60,8 +60,8 @@ export class BrokerFetcher {
   }
 
   /**
-   * Whether the loop still fetches for a partition. One that all its partitions have left must get no new ones. Its broker may
-   * have lost power, and then its last fetch waits for a minute, even if the broker is back by then.
+   * Whether this fetcher is connected and still has a partition. Otherwise it must not be reused. Say its broker lost power, and
+   * all leaders moved away. The unanswered fetch then blocks this fetcher for a minute, even if the broker has restarted.
    */
   get isInUse(): boolean {
     return !this.#connection.isClosed && this.#attachments.some(isCurrent);
