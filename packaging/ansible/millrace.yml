@@ -57,6 +57,8 @@
   gather_facts: false
   any_errors_fatal: true
   serial: 1
+  # Without this, the hosts would take their turns in the order in which they answered the first play.
+  order: sorted
   tasks:
     - name: Leave out a node that has just started
       meta: end_host
