@@ -28,7 +28,7 @@ const hostRecipe = `
 /** The newest Ansible needs a newer Python than Debian 12 has. */
 const controlRecipe = `
   ${install} ansible-core kcat
-  micromamba create --yes --channel conda-forge --prefix "$0/opt/python" python=3.13 pip
+  micromamba create --yes --channel conda-forge --prefix "$0/opt/python" python=3.15 pip
   "$0/opt/python/bin/python" -m pip install ansible-core==2.22.1`;
 export const newestAnsiblePlaybook = '/opt/python/bin/python -m ansible playbook';
 
