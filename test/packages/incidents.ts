@@ -35,6 +35,8 @@ interface Incident {
   readonly remedy?: Step;
   /** Set if the alert looks back in time, and so outlasts its cause. */
   readonly lingers?: true;
+  /** Another alert that the cause raises. The test waits until it has ended, or its own test could mistake it for a new one. */
+  readonly alsoRaises?: string;
   /** Set if the cause moves the cluster's clocks ahead, which cannot be undone. Such incidents come last. */
   readonly isLast?: true;
 }
@@ -248,6 +250,7 @@ export const incidents: Readonly<Record<string, Incident>> = {
       chattr -i /var/lib/millrace/*/journal/*.journal`,
     // The kernel logs nothing about this fault.
     diagnosis: /No entries|kernel:/,
+    alsoRaises: 'DriveOffline',
     remedy: endCause,
   },
   DriveOffline: {

@@ -87,6 +87,7 @@ test.each(inOrder)('the runbook of Millrace%s', slow, async (alert) => {
   }
   expect(output).toMatch(incident.diagnosis);
   if (!incident.lingers) await untilActive(alert, false);
+  if (incident.alsoRaises !== undefined) await untilActive(incident.alsoRaises, false);
 });
 
 test('no record was lost to the runbooks', async () => {
