@@ -24,26 +24,11 @@ const produce: Table = {
   rows: {
     'kafka-produce/100 B': '100 B, 8 partitions',
     'kafka-produce/1 KiB on empty page cache': '1 KiB, 8 partitions',
-    'kafka-produce/1 KiB on full page cache': '1 KiB, 8 partitions, memory full',
-    'kafka-produce/100 B, cores awake': '100 B, cores awake',
-    'kafka-produce/1 KiB on empty page cache, cores awake': '1 KiB, cores awake',
-    'kafka-produce/1 KiB on full page cache, cores awake': '1 KiB, memory full, cores awake',
-  },
-};
-
-const consume: Table = {
-  title: 'Consume, against Apache Kafka',
-  description: 'Kafka’s `ConsumerPerformance` reads 3 GiB. The guarantees are those with which the data was written.',
-  columns: { ...ratios, 'Millrace MB/s': 'ours_mb_per_s', 'Kafka MB/s': 'kafka_mb_per_s' },
-  rows: {
-    'kafka-consume/100 B first read': '100 B, first reader',
-    'kafka-consume/1 KiB first read': '1 KiB, first reader',
   },
 };
 
 export const tables: readonly Table[] = [
   produce,
-  consume,
   {
     title: 'WebSocket fan-out, against NATS core and Centrifugo',
     description: 'One publisher sends 100 B records to many subscribers. CPU is in seconds per million deliveries.',
@@ -63,24 +48,9 @@ export const tables: readonly Table[] = [
     rows: {
       'cold-start/new directory': 'Start to first durable ack, against Kafka',
       'many-groups/1': 'Offset commits of 1 group, against Kafka',
-      'many-groups/1, cores awake': 'The same, cores awake',
       'http-endpoints/produce a record': 'REST: produce a record, against a bare server’s five-byte response',
       'http-endpoints/read 100 records': 'REST: read 100 records, against the same',
     },
-  },
-  {
-    title: 'The load generator, against Kafka’s tools',
-    description:
-      '`millrace load` and `kafka-producer-perf-test` write 1 KiB records to one node. The median is compared with that of `kafka-e2e-latency`, and both count from the actual send. Each ratio is ours divided by the tool’s.',
-    columns: {
-      ...{
-        'k records/s per core': 'load_krecords_per_core_s',
-        'Per core ratio': 'per_core_ratio',
-        'Unthrottled rate ratio': 'max_rate_ratio',
-      },
-      ...{ 'Fixed rate ratio': 'paced_rate_ratio', 'Median ratio': 'median_ratio' },
-    },
-    rows: { 'load-generator/1 KiB': 'Kafka protocol, 8 partitions' },
   },
 ];
 
@@ -183,7 +153,7 @@ export const sdkTables: readonly Table[] = [
   {
     title: 'Live data: loading a table, against a NATS key-value watch',
     description:
-      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and finds the latest by its key index. NATS keeps only the latest value of each key. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol instead of WebSocket, and its watches keep their state in memory instead of files. Both make it cheaper.',
+      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and finds the latest by its key index. NATS keeps only the latest value of each key. Millrace compresses the table, and these values are mostly padding, so real data saves far fewer bytes. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol instead of WebSocket, and its watches keep their state in memory instead of files. Both make it cheaper.',
     columns: {
       ...{ 'Time ratio': 'time_ratio', 'Bytes ratio': 'bytes_ratio', Time: 'ours_p50_ms', 'NATS: time': 'nats_p50_ms' },
       ...{ KiB: 'ours_kib', 'NATS: KiB': 'nats_kib', 'CPU µs': 'ours_cpu_us', 'NATS: CPU µs': 'nats_cpu_us' },

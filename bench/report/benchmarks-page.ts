@@ -42,7 +42,6 @@ Each result compares Millrace, one node unless stated, with a peer on the same m
 - **Ack** is what an acknowledgement guarantees, for Millrace / for the peer: \`fsync\` means on stable media, and
   \`page cache\` means written but not synced. By default Millrace syncs and Kafka does not.
 - † marks a result in which a client was the bottleneck, so its rate or latency understates the server.
-- **Cores awake** marks a run in which the cores were kept out of idle states.
 - To **reproduce** a row, run \`npm run bench -- --scenario 'CASE'\`. [bench/README.md](../bench/README.md) has the details.`;
 
 /** Reads the committed baselines, the most complete one first. */

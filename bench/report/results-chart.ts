@@ -10,7 +10,7 @@ const sections: Readonly<Record<string, readonly Row[]>> = {
   'Against Kafka, which does not sync its writes': [
     ['Pause when the controller is killed', 'cluster/kill', 'java_gap_ms', 'peer_java_gap_ms'],
     ['Produce to three replicas: CPU', 'cluster/produce 1 KiB', 'cpu_ratio'],
-    ['Consume: CPU', 'kafka-consume/1 KiB first read', 'cpu_ratio'],
+    ['Consume: CPU', 'kafka-shards/1 shard consume', 'cpu_ratio'],
     ['Produce with default batches: time', 'kafka-shards/1 shard produce', 'kafka_krecords_per_s', 'ours_krecords_per_s'],
     [
       'A load like production: bytes written',
