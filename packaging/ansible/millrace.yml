@@ -57,7 +57,7 @@
   gather_facts: false
   any_errors_fatal: true
   serial: 1
-  # Without this, the hosts would take their turns in the order in which they answered the first play.
+  # Update the hosts by name. The group `reachable` lists them in the order in which they answered, which differs in each run.
   order: sorted
   tasks:
     - name: Leave out a node that has just started

@@ -35,7 +35,11 @@ interface Incident {
   readonly remedy?: Step;
   /** Set if the alert looks back in time, and so outlasts its cause. */
   readonly lingers?: true;
-  /** Another alert that the cause raises. The test waits until it has ended, or its own test could mistake it for a new one. */
+  /**
+   * A second alert that this fault fires. For example, failing a node's drives fires both DiskFailed and DriveOffline. The test
+   * waits for the second alert to clear. Otherwise the test of DriveOffline, which comes next, would find its alert already
+   * firing, and would run its commands before its own fault had taken effect.
+   */
   readonly alsoRaises?: string;
   /** Set if the cause moves the cluster's clocks ahead, which cannot be undone. Such incidents come last. */
   readonly isLast?: true;

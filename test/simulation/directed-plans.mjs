@@ -59,7 +59,7 @@ export const directedPlans = {
     // With this seed, the topic that is read by key is a state topic.
     seed: 2060,
   },
-  // A delayed EndTxn arrives during the producer's next transaction, which the slow network keeps open for long. The last
+  // A delayed EndTxn arrives during the producer's next transaction, which a slow network keeps open for longer. The last
   // argument of the fault is its seed, and 87_109 makes it delay the requests to all nodes.
   lateCommits: {
     ...lightPlan([], Array(6).fill(episodeOf(fault('late-bytes', 1, 500, 5000, 87_109)))),

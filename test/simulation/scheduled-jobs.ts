@@ -7,7 +7,10 @@ import { Progress, type Workload, type WorkloadContext } from './workload.js';
 
 const topic = 'reminders';
 const delaysMs = [300, 1500, 4000];
-/** One hour. A run lasts minutes, so a job with this delay runs only if a node trusts a clock that a fault has set hours ahead. */
+/**
+ * The delay of a job that must never run: one hour, while a simulation lasts only minutes. The simulator can set a node's clock
+ * several hours ahead. If this job runs, a node has believed that wrong clock, which is a bug.
+ */
 const distantMs = 3_600_000;
 /** Nodes read their clocks in whole milliseconds, and measure each other's over links with a delay. */
 const toleranceMs = 20;
