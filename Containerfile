@@ -17,7 +17,7 @@ WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/src/target,sharing=locked \
   --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
-  npm run build && node dist/tools/server-package.js /opt/millrace
+  npm run build && node tools/server-package.ts /opt/millrace
 
 FROM nodejs
 COPY --from=build /opt/millrace /opt/millrace

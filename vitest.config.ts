@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { dist, sourceCondition } from '#paths';
 
-// One project per kind of test. `npx vitest run FILE` finds the project of any file. The stages of `npm test` select projects
-// by name (tools/stages/table.ts), and table.test.ts checks that every test file belongs to exactly one.
+// One project per kind of test. `npx vitest run FILE` finds the project of any file. Stages select projects
+// by name (tools/stages/jobs.ts), and jobs.test.ts checks that every test file belongs to exactly one.
 
 type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -80,7 +80,7 @@ export default defineConfig({
       project('browser', testsIn('test/e2e/browser'), { fileParallelism: false }),
       // These need root. Their stages run in a private mount namespace.
       project('disk', testsIn(diskTests)),
-      project('disk-long', [`${diskTests}/${longTests}`], { testTimeout: 300_000 }),
+      project('disk-long', [`${diskTests}/${longTests}`], { fileParallelism: false, testTimeout: 300_000 }),
       // Needs an empty network namespace, whose one throttled interface all files share.
       project('network', testsIn('test/fault/network'), { fileParallelism: false }),
       // Needs root. Only `npm run test:all` runs it.

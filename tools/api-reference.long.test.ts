@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { packages, root } from '#paths';
-import { entryPoints, publishedPackages } from './release/library-package.js';
+import { entryPoints, publishedPackages } from './release/library-package.ts';
 
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), 'millrace-reference-'));
@@ -13,7 +13,7 @@ function newFolder(): string {
 }
 
 const writeReference = (folder: string) =>
-  spawnSync(process.execPath, [join(root, 'dist/tools/api-reference.js'), folder], { encoding: 'utf8' });
+  spawnSync(process.execPath, [join(root, 'tools/api-reference.ts'), folder], { encoding: 'utf8' });
 
 test('the API reference lists every export of every entry point, with its doc comment', { timeout: 600_000 }, async () => {
   const folder = newFolder();

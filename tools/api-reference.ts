@@ -7,7 +7,7 @@ import { Application } from 'typedoc';
 import ts from 'typescript';
 import { packages, root } from '#paths';
 import { version } from '#ts/broker/version';
-import { compilerOptions, entryPoints, publishedPackages } from './release/library-package.js';
+import { compilerOptions, entryPoints, publishedPackages } from './release/library-package.ts';
 
 const target = resolve(process.argv[2] ?? join(root, 'dist/api-reference'));
 

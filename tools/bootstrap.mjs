@@ -8,36 +8,35 @@ import { chooseBuildKind, chosenBuildKind } from './bootstrap/addon.mjs';
 import { currentAddonTypes } from './bootstrap/addon-types.mjs';
 import { build, isBuilt } from './bootstrap/build.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
-import { addonTypes, dist, nodeModules } from './bootstrap/paths.mjs';
+import { addonTypes, root } from './bootstrap/paths.mjs';
 import { UserError } from './bootstrap/problem.mjs';
 import { requireHost, requireJava, requireTools } from './bootstrap/requirements.mjs';
 import { usageOf } from './bootstrap/usage.mjs';
 
 /**
- * Maps each script to its compiled module and leading arguments. An empty list only builds.
+ * Maps each script to its module and leading arguments. An empty list only builds.
  * @type {Readonly<Record<string, readonly string[]>>}
  */
 const scripts = {
-  start: ['cli/main.js', 'start'],
-  cluster: ['tools/cluster.js'],
-  example: ['tools/example.js'],
+  start: ['dist/cli/main.js', 'start'],
+  cluster: ['tools/cluster.ts'],
+  example: ['tools/example.ts'],
   build: [],
-  check: ['tools/check.js'],
-  test: ['tools/test.js'],
-  'test:all': ['tools/test-all.js'],
-  conformance: ['tools/conformance.js'],
-  sim: ['tools/campaign.js', 'sim'],
-  fuzz: ['tools/campaign.js', 'fuzz'],
-  seeds: ['tools/seeds.js'],
-  'large-backup': ['tools/large-backup.js'],
-  mutants: ['tools/mutants.js'],
-  sanitize: ['tools/sanitize.js'],
-  package: ['tools/package.js'],
-  'api-reference': ['tools/api-reference.js'],
-  bench: ['bench/runner.js'],
-  qualify: ['bench/qualify/qualify.js'],
-  soak: ['bench/soak/soak.js'],
-  generate: ['tools/generate.js'],
+  check: ['tools/test.ts', '--job', 'check'],
+  test: ['tools/test.ts'],
+  'test:all': ['tools/test.ts', '--job', 'all'],
+  conformance: ['tools/test.ts', '--job', 'conformance'],
+  sim: ['tools/campaign.ts', 'sim'],
+  fuzz: ['tools/campaign.ts', 'fuzz'],
+  seeds: ['tools/test.ts', '--job', 'seeds'],
+  mutants: ['tools/mutants.ts'],
+  sanitize: ['tools/sanitize.ts'],
+  package: ['tools/package.ts'],
+  'api-reference': ['tools/api-reference.ts'],
+  bench: ['dist/bench/runner.js'],
+  qualify: ['dist/bench/qualify/qualify.js'],
+  soak: ['dist/bench/soak/soak.js'],
+  generate: ['tools/generate.ts'],
 };
 
 /** These scripts measure or ship the addon, so they use the optimized build whichever kind the clone has chosen. */
@@ -56,7 +55,7 @@ function applyBuildOptions(args) {
 async function prepare(kind, regeneratesAddonTypes) {
   await requireTools();
   // The lock is next to node_modules and not inside it, because npm ci deletes that folder.
-  const lock = await takeLock(join(nodeModules, '..', '.bootstrap-lock'), () => {
+  const lock = await takeLock(join(root, '.bootstrap-lock'), () => {
     process.stderr.write('waiting for another build in this folder to finish\n');
   });
   try {
@@ -85,7 +84,7 @@ async function main([script = '', ...args]) {
   if (isGenerating || !isBuilt(kind)) await prepare(kind, isGenerating);
   const [module, ...first] = target;
   if (module === undefined) return;
-  const path = join(dist, module);
+  const path = join(root, module);
   process.argv = [process.execPath, path, ...first, ...args];
   await import(pathToFileURL(path).href);
 }

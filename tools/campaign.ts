@@ -1,10 +1,8 @@
-import { root } from '#paths';
-import { type CampaignArguments, parseCampaignArguments } from './stages/campaign-arguments.js';
-import { type Campaign, campaigns, type Target } from './stages/campaigns.js';
-import { Fingerprints } from './stages/fingerprints.js';
-import { Results, resultsFolderOf } from './stages/results.js';
-import { spawnStage } from './stages/spawn-stage.js';
-import { add, bySeeds, emptyTally, isGreen, totalLine } from './stages/tally.js';
+import { type CampaignArguments, parseCampaignArguments } from './stages/campaign-arguments.ts';
+import { type Campaign, campaigns, type Target } from './stages/campaigns.ts';
+import { Results, resultsFolderOf } from './stages/results.ts';
+import { spawnStage } from './stages/spawn-stage.ts';
+import { add, bySeeds, emptyTally, totalLine } from './stages/tally.ts';
 
 // Runs `npm run sim|fuzz -- --seed S --seconds N --target T`. Streams each target's output, then prints the summed totals as
 // the last line.
@@ -32,7 +30,6 @@ function chooseTargets(all: readonly Target[], options: CampaignArguments): [rea
 
 async function runTargets(campaign: Campaign, targets: readonly Target[], options: CampaignArguments): Promise<number> {
   const results = new Results(resultsFolderOf(campaign.name), options.resumes, options.seed);
-  const fingerprints = new Fingerprints(root);
   const seconds = Math.max(1, Math.floor(options.seconds / targets.length));
   const summary: string[] = [];
   let total = emptyTally;
@@ -45,18 +42,18 @@ async function runTargets(campaign: Campaign, targets: readonly Target[], option
       String(seconds),
       ...options.rest,
     ] as const;
-    const fingerprint = fingerprints.of({ command, inputs: command.map((word) => word.replace(/^dist\/(.*)js$/, '$1ts')) });
-    let result = results.standing(name, fingerprint);
+    let result = results.passed(name);
     if (result === undefined) {
       console.log(`${campaign.name} ${name}, seed ${results.seed}`);
       const ended = await spawnStage(command, { name, secondsMax: seconds + marginSeconds, shows: 'output' });
-      result = results.record(name, { fingerprint, tally: bySeeds(ended) });
+      result = { tally: bySeeds(ended) };
+      results.record(name, result);
     }
     summary.push(`${name}: ${totalLine(result.tally, 'run')}`);
     total = add(total, result.tally);
   }
   console.log(['', ...summary, totalLine(total, 'run')].join('\n'));
-  return isGreen(total) ? 0 : 1;
+  return total.failed === 0 ? 0 : 1;
 }
 
 function usageError(text: string): number {

@@ -1,8 +1,8 @@
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { root } from '#paths';
-import { installedPath } from './release/components.js';
-import { readManifest, writeLibrary } from './release/library-package.js';
+import { installedPath } from './release/components.ts';
+import { readManifest, writeLibrary } from './release/library-package.ts';
 
 // Assembles the @millrace/client package in a folder, ready for `npm install FOLDER`, `npm pack` or `npm publish`.
 

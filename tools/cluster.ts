@@ -4,8 +4,8 @@ import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { exitCodes } from '#ts/model/exit-codes';
-import { type ClusterPlan, parsePlan } from './local-cluster/plan.js';
-import { Supervisor } from './local-cluster/supervisor.js';
+import { type ClusterPlan, parsePlan } from './local-cluster/plan.ts';
+import { Supervisor } from './local-cluster/supervisor.ts';
 
 // `npm run cluster`: runs three nodes on this machine. `npm run cluster -- restart` asks the running command, through a socket in
 // the data folder, to start the nodes that are down. They are then its children again, and Ctrl-C stops them with the others.

@@ -6,7 +6,7 @@ import type { Command } from '#ts/cli/command';
 import { argumentLines, synopsis } from '#ts/cli/help';
 import type { OptionSpec, OptionTable } from '#ts/cli/options';
 import { describeSettings } from '#ts/model/config/broker-config';
-import { findCommands } from './command-registry.js';
+import { findCommands } from './command-registry.ts';
 
 type Option = readonly [name: string, spec: OptionSpec];
 

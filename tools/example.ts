@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { root } from '#paths';
-import { ExampleRun } from './examples/example-run.js';
+import { ExampleRun } from './examples/example-run.ts';
 
 // `npm run example -- NAME`: runs examples/NAME/run.mjs with nodes of its own, on free ports and in a temporary directory.
 

@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import { fuzz } from './fuzz/fuzzer.js';
-import { kafkaRequests } from './fuzz/kafka-requests.js';
+import { fuzz } from './fuzz/fuzzer.ts';
+import { kafkaRequests } from './fuzz/kafka-requests.ts';
 
 // The `npm run fuzz` target for the Kafka request decoders. Options: --seed S --seconds N. The last line is `N run, N failed`.
 

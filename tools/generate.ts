@@ -1,10 +1,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '#paths';
-import { generate } from './generators.js';
-import { currentSurface } from './stable-surface.js';
-import { surfacePath, updatedList } from './tidy/surface-rule.js';
-import { readTree } from './tidy/tree.js';
+import { generate } from './generators.ts';
+import { currentSurface } from './stable-surface.ts';
+import { surfacePath, updatedList } from './tidy/surface-rule.ts';
+import { readTree } from './tidy/tree.ts';
 
 const surfaceList = updatedList(readTree(root), currentSurface());
 

@@ -26,13 +26,13 @@ import { registryMetrics } from '#ts/services/registry/metrics';
 import { schedulerMetrics } from '#ts/services/scheduler/metrics';
 import { tierMetrics } from '#ts/services/tiering/metrics';
 import { shardMetrics } from '#ts/shard/metrics';
-import { adminReference, adminTypes } from './admin-api.js';
-import { commandReference } from './command-reference.js';
-import { commandRegistry } from './command-registry.js';
-import { connectSettings } from './connect-settings.js';
-import { grafanaDashboard } from './dashboard.js';
-import { metadataSchema } from './metadata-schema.js';
-import { profileSchema } from './profile-schema.js';
+import { adminReference, adminTypes } from './admin-api.ts';
+import { commandReference } from './command-reference.ts';
+import { commandRegistry } from './command-registry.ts';
+import { connectSettings } from './connect-settings.ts';
+import { grafanaDashboard } from './dashboard.ts';
+import { metadataSchema } from './metadata-schema.ts';
+import { profileSchema } from './profile-schema.ts';
 
 const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/BENCHMARKS.md': benchmarksPage,
@@ -46,7 +46,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/generated/kafka-api-versions.md': kafkaApiVersionsPage,
   'docs/generated/metrics.md': metricsPage,
   'docs/generated/topic-configs.md': topicConfigsPage,
-  'docs/images/results.svg': async () => (await import('../bench/report/results-chart.js')).resultsChart(),
+  'docs/images/results.svg': async () => (await import('#bench/report/results-chart')).resultsChart(),
   'examples/grafana-dashboard.json': grafanaDashboard,
   'hardware-profiles/schema.json': profileSchema,
   'packages/protocol/src/admin/generated/api.ts': adminTypes,
@@ -66,7 +66,7 @@ function page(title: string, source: string, body: string): string {
 
 /** The renderer is loaded on demand, because it imports every benchmark. */
 async function benchmarksPage(): Promise<string> {
-  const { benchmarksPage: render } = await import('../bench/report/benchmarks-page.js');
+  const { benchmarksPage: render } = await import('#bench/report/benchmarks-page');
   return page('Benchmarks', 'bench/baselines', render());
 }
 

@@ -1,6 +1,6 @@
-import { hostArchitecture } from './release/architectures.js';
-import { brokerComponents, licenseProblem, productionPackages } from './release/components.js';
-import { licenseSection } from './release/notices.js';
+import { hostArchitecture } from './release/architectures.ts';
+import { brokerComponents, licenseProblem, productionPackages } from './release/components.ts';
+import { licenseSection } from './release/notices.ts';
 
 // The `licenses` stage of `npm run check`. It fails if the release would contain or install software under a license that is not
 // allowed, or would lack a license's text.

@@ -1,20 +1,16 @@
-import { join } from 'node:path';
-import { root } from '#paths';
-import { chooseMutants } from './mutants/choose.js';
-import { problemsOf } from './mutants/fit.js';
-import { MutantSandbox } from './mutants/sandbox.js';
-import { isTypeScript, type Mutant, readTable } from './mutants/table.js';
-import { parseCampaignArguments } from './stages/campaign-arguments.js';
-import { Fingerprints } from './stages/fingerprints.js';
-import { Results, resultsFolderOf } from './stages/results.js';
-import { add, emptyTally, isGreen, oneFailed, onePassed, totalLine } from './stages/tally.js';
+import { chooseMutants } from './mutants/choose.ts';
+import { problemsOf } from './mutants/fit.ts';
+import { MutantSandbox } from './mutants/sandbox.ts';
+import { type Mutant, readTable } from './mutants/table.ts';
+import { parseCampaignArguments } from './stages/campaign-arguments.ts';
+import { Results, resultsFolderOf } from './stages/results.ts';
+import { add, emptyTally, oneFailed, onePassed, totalLine } from './stages/tally.ts';
 
 // Mutation testing: `npm run mutants -- [--seed S] [--seconds N] [--target NAME]`. Activates one mutant at a time in a copy
 // of native/ and expects the named test to fail. A mutant of a TypeScript file is left to the cluster simulator.
 // `--check` only verifies that the mutant table matches the sources.
 
 async function main(args: readonly string[]): Promise<number> {
-  if (args.includes('--help')) return printHelp();
   const table = readTable();
   const problems = problemsOf(table);
   if (problems.length > 0) return usageError(problems);
@@ -35,20 +31,18 @@ async function main(args: readonly string[]): Promise<number> {
 /** Runs at least one mutant and continues until the time is up. Without a time limit it runs all of them. */
 async function tryAll(mutants: readonly Mutant[], seconds: number, results: Results, resumes: boolean): Promise<number> {
   const startedMs = performance.now();
-  const fingerprints = new Fingerprints(root);
   let total = emptyTally;
   const sandbox = MutantSandbox.open(mutants);
   try {
     for (const mutant of mutants) {
-      const inputs = isTypeScript(mutant) ? ['test/simulation/campaign.mjs'] : [];
-      const fingerprint = fingerprints.of({ command: [JSON.stringify(mutant)], inputs });
-      const standing = resumes ? results.standing(mutant.name, fingerprint) : undefined;
-      if (standing !== undefined) {
-        total = add(total, standing.tally);
+      if (resumes && results.passed(mutant.name) !== undefined) {
+        total = add(total, onePassed);
         continue;
       }
       const verdict = await sandbox.judge(mutant);
-      total = add(total, results.record(mutant.name, { fingerprint, tally: verdict.isKilled ? onePassed : oneFailed }).tally);
+      const tally = verdict.isKilled ? onePassed : oneFailed;
+      results.record(mutant.name, { tally });
+      total = add(total, tally);
       console.log(`${verdict.isKilled ? 'killed  ' : 'SURVIVED'}  ${mutant.name}: ${verdict.reason}`);
       if ((performance.now() - startedMs) / 1000 > seconds) break;
     }
@@ -56,14 +50,7 @@ async function tryAll(mutants: readonly Mutant[], seconds: number, results: Resu
     sandbox.close();
   }
   console.log(totalLine(total, 'killed', 'survived'));
-  return isGreen(total) ? 0 : 1;
-}
-
-/** The text belongs to the bootstrap, which is not compiled into dist/. */
-async function printHelp(): Promise<number> {
-  const { usageOf } = await import(join(root, 'tools/bootstrap/usage.mjs'));
-  process.stdout.write(usageOf('mutants'));
-  return 0;
+  return total.failed === 0 ? 0 : 1;
 }
 
 function usageError(messages: readonly string[]): number {

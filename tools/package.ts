@@ -13,16 +13,16 @@ import {
   crossCompileAddon,
   crossTools,
   ownAddonPath,
-} from './release/architectures.js';
-import { brokerComponents, libraryComponents, referenceComponents } from './release/components.js';
-import { buildDebianPackage } from './release/debian.js';
-import { publishedPackages, readManifest, writeLibrary } from './release/library-package.js';
-import { requireSupportedNode, updatePins, writeNodeRuntime } from './release/node-runtime.js';
-import { writeNotices } from './release/notices.js';
-import { writeAddon, writeProgramTree } from './release/program-tree.js';
-import { PackagingError, run } from './release/run.js';
-import { writeServerPackage } from './release/server-package.js';
-import { headersOf, parseGlibcVersion } from './release/system-libraries.js';
+} from './release/architectures.ts';
+import { brokerComponents, libraryComponents, referenceComponents } from './release/components.ts';
+import { buildDebianPackage } from './release/debian.ts';
+import { publishedPackages, readManifest, writeLibrary } from './release/library-package.ts';
+import { requireSupportedNode, updatePins, writeNodeRuntime } from './release/node-runtime.ts';
+import { writeNotices } from './release/notices.ts';
+import { writeAddon, writeProgramTree } from './release/program-tree.ts';
+import { PackagingError, run } from './release/run.ts';
+import { writeServerPackage } from './release/server-package.ts';
+import { headersOf, parseGlibcVersion } from './release/system-libraries.ts';
 
 // `npm run package`: writes a tarball and a .deb for each architecture, the npm tarballs, their API reference and the checksums
 // to dist/release.
@@ -76,7 +76,7 @@ async function buildRelease(scratch: string): Promise<void> {
   }
   console.error('writing the API reference');
   const reference = `millrace-api-reference-${version}`;
-  run(process.execPath, ['dist/tools/api-reference.js', join(scratch, reference)]);
+  run(process.execPath, ['tools/api-reference.ts', join(scratch, reference)]);
   const product = { ecosystem: 'generic', name: 'millrace-api-reference', version } as const;
   await writeNotices(join(scratch, reference), product, referenceComponents());
   writeTarball(scratch, reference);

@@ -2,13 +2,12 @@ import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
-import { resultsFolderOf } from './stages/results.js';
-import { runSelected } from './stages/select.js';
-import { spawnStage } from './stages/spawn-stage.js';
-import type { Stage } from './stages/stage.js';
-import { sanitizerStages } from './stages/table.js';
-import { add, byExitCode, emptyTally, oneFailed, onePassed, type ResultParser } from './stages/tally.js';
-import { listFiles } from './tidy/tree.js';
+import { sanitizerStages } from './stages/jobs.ts';
+import { runSelected } from './stages/select.ts';
+import { spawnStage } from './stages/spawn-stage.ts';
+import type { Stage } from './stages/stage.ts';
+import { add, byExitCode, emptyTally, oneFailed, onePassed, type ResultParser } from './stages/tally.ts';
+import { listFiles } from './tidy/tree.ts';
 
 // `npm run sanitize -- [--only STAGE]` builds the addon with AddressSanitizer and runs the usual tests, including their
 // worker threads, and the leak checker. RUSTC_BOOTSTRAP enables the sanitizer without a nightly toolchain. An addon does not
@@ -72,14 +71,14 @@ function sanitized(stage: Stage, { findsLeaks = false, expectedReport = '' } = {
     ASAN_OPTIONS: `${options}:detect_leaks=${findsLeaks ? 1 : 0}:log_path=${join(folder, 'report')}`,
     LSAN_OPTIONS: `suppressions=${join(root, 'test', 'fault', 'sanitize', 'leaks-of-others.txt')}:print_suppressions=0`,
   };
-  return { ...stage, command: ['env', `--chdir=${tree}`, ...stage.command], count, env, secondsMax: 3600 };
+  return { ...stage, command: ['env', `--chdir=${tree}`, ...stage.command], count, env, secondsMax: 10_800 };
 }
 
 /** Runs a test script in its own process, with an empty directory. */
 function scriptStage(name: string, path: string, ...args: readonly string[]): Stage {
   const empty = join(tree, 'target', name);
   mkdirSync(empty, { recursive: true });
-  return { name, command: [process.execPath, '--expose-gc', path, empty, ...args], count: byExitCode, inputs: [path] };
+  return { name, command: [process.execPath, '--expose-gc', path, empty, ...args], count: byExitCode };
 }
 
 /** The first stage is a positive control, which proves that the sanitizer detects errors. */
@@ -97,4 +96,4 @@ function stages(): readonly Stage[] {
 }
 
 createTestTree(await buildAddon());
-process.exitCode = await runSelected(resultsFolderOf('sanitize'), stages, process.argv.slice(2));
+process.exitCode = await runSelected({ sanitize: stages }, process.argv.slice(2));

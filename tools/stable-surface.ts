@@ -19,8 +19,8 @@ import { runDetails } from '#ts/cluster/quorum/run-identity';
 import { proxySchemas } from '#ts/gateway/proxy/protocol';
 import { metadataVersions } from '#ts/model/cluster';
 import { handshakeSchemas, peerVersions } from '#ts/rpc/peer/hello';
-import { compilerOptions, entryPoints } from './release/library-package.js';
-import type { Surface } from './tidy/surface-rule.js';
+import { compilerOptions, entryPoints } from './release/library-package.ts';
+import type { Surface } from './tidy/surface-rule.ts';
 
 type Add = (subject: string, ...items: readonly string[]) => void;
 

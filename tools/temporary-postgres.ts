@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import pg from 'pg';
-import { postgresProgram } from './stages/postgres.js';
+import { postgresProgram } from './stages/postgres.ts';
 
 const run = promisify(execFile);
 const logLinesMax = 50;

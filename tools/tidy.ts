@@ -1,12 +1,12 @@
 import { root } from '#paths';
-import { generate } from './generators.js';
-import { currentSurface } from './stable-surface.js';
-import { generatedIsFresh } from './tidy/generated-rule.js';
-import * as repositoryRules from './tidy/repository-rules.js';
-import * as rustRules from './tidy/rust-rules.js';
-import { surfaceIsKept } from './tidy/surface-rule.js';
-import { readTree } from './tidy/tree.js';
-import * as typescriptRules from './tidy/typescript-rules.js';
+import { generate } from './generators.ts';
+import { currentSurface } from './stable-surface.ts';
+import { generatedIsFresh } from './tidy/generated-rule.ts';
+import * as repositoryRules from './tidy/repository-rules.ts';
+import * as rustRules from './tidy/rust-rules.ts';
+import { surfaceIsKept } from './tidy/surface-rule.ts';
+import { readTree } from './tidy/tree.ts';
+import * as typescriptRules from './tidy/typescript-rules.ts';
 
 const tree = readTree(root);
 const rules = [...Object.values(typescriptRules), ...Object.values(rustRules), ...Object.values(repositoryRules)];

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
 import { newDirectory } from './directory.js';
 
-const tool = fileURLToPath(new URL('../../dist/tools/example.js', import.meta.url));
+const tool = fileURLToPath(new URL('../../tools/example.ts', import.meta.url));
 
 /** Starts what `npm run example -- ARGS` runs. The test file must call `removeDirectoriesAfterwards`. */
 export async function startExample(...args: readonly string[]) {

@@ -6,7 +6,7 @@ import { buildProgram, isProgramComplete, programFolder, programSources } from '
 import { removeStale } from './stale.mjs';
 
 // Compiles each TypeScript module to a JavaScript module, for the tools, the benchmarks and scripts that import a package by
-// name. Types are only removed here; `npm run check` checks them.
+// name. Types are only removed here; `npm run check` checks them. Node runs the tools themselves from their sources.
 
 const stampFile = join(dist, '.typescript-stamp');
 
@@ -16,7 +16,7 @@ const libraries = readdirSync(packages).filter((name) => name !== 'console');
 /** Each folder of sources, with the folder for its output. */
 const projects = [
   { source: join(root, 'ts'), output: dist },
-  ...['tools', 'bench'].map((name) => ({ source: join(root, name), output: join(dist, name) })),
+  { source: join(root, 'bench'), output: join(dist, 'bench') },
   ...libraries.map((name) => ({ source: join(packages, name, 'src'), output: join(packages, name, 'lib') })),
 ];
 

@@ -1,11 +1,10 @@
 // The `--help` text of the tool scripts, available before anything is installed or built. start and bench print their own.
 
-const resume =
-  '  --resume         continue the last run: leave out what has passed, unless its files or the product have changed';
+const resume = '  --resume         continue the last run: leave out what has passed, whatever has changed since';
 
 const stages = `  --only STAGE     run only this stage, or the stages of this folder (may be repeated)
   --filter PATTERN run only tests whose names match
-  --jobs N         run at most N stages at once
+  --concurrency N  run at most N stages at once
 ${resume}`;
 
 const campaign = `  --seed S         random seed (default: a new one each time, which is printed)
@@ -14,7 +13,7 @@ const campaign = `  --seed S         random seed (default: a new one each time, 
 ${resume}`;
 
 /** @type {Readonly<Record<string, { readonly text: string, readonly example: string }>>} */
-export const usages = {
+const usages = {
   cluster: {
     text: `Runs a cluster of three nodes on this machine until Ctrl-C: Kafka on ports 9092 to 9094, gateways on 9080 to 9082.\n
   restart          start the nodes of the running cluster that are down
@@ -42,16 +41,16 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm run check -- --only types --only tidy',
   },
   test: {
-    text: `Runs the quick checks and the short tests.\n
-  --extended       add clippy, the simulator, Java, PostgreSQL and more end-to-end tests, as CI does
+    text: `Runs the quick tests: the static checks, the unit tests, and a few with real nodes, a Kafka client and a browser.\n
+  --job NAME       run another job, such as ci or packages; CONTRIBUTING.md lists them
 ${stages}`,
-    example: 'npm test -- --only integration --filter "resume"',
+    example: 'npm test -- --job ci --only integration --filter "resume"',
   },
   'test:all': {
-    text: `Runs every test that has a fixed input, including the third-party clients, the packages and the upgrade.\n\n${stages}`,
+    text: `Runs every test of the broker, the SDK and the command line. It takes about two hours on two cores.\n\n${stages}`,
     example: 'npm run test:all -- --resume',
   },
-  conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },
+  conformance: { text: `Runs third-party clients against real nodes.\n\n${stages}`, example: 'npm run conformance' },
   sim: {
     text: `Runs crash tests with simulated disks, crash images of real disks and killed processes.\n
 ${campaign}\n
@@ -67,7 +66,6 @@ With --target nodes, simulates whole clusters (docs/internals/simulator.md), and
   },
   fuzz: { text: `Fuzzes every decoder with arbitrary bytes.\n\n${campaign}`, example: 'npm run fuzz -- --seconds 20' },
   seeds: { text: `Runs the randomized tests with a new seed, or with TEST_SEED.\n\n${stages}`, example: 'npm run seeds' },
-  'large-backup': { text: 'Lists, searches and prunes a synthetic backup of 200 TB.', example: 'npm run large-backup' },
   mutants: {
     text: `Runs mutation tests: applies one bug at a time to a copy of the sources and expects a test to fail.\n
   --check          only verify that the mutant table matches the sources

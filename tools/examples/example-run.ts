@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { parseEnv } from 'node:util';
 import { cliMain } from '#paths';
-import { TemporaryPostgres } from '../temporary-postgres.js';
+import { TemporaryPostgres } from '../temporary-postgres.ts';
 
 /** A file in the example's folder, or `ExampleRun.millrace`, followed by its arguments. */
 type Program = readonly [file: string, ...args: string[]];

@@ -1,7 +1,7 @@
 import { apis } from '@millrace/protocol/kafka/apis';
 import { expect, test } from 'vitest';
-import { type FuzzTarget, fuzz } from './fuzzer.js';
-import { kafkaRequests } from './kafka-requests.js';
+import { type FuzzTarget, fuzz } from './fuzzer.ts';
+import { kafkaRequests } from './kafka-requests.ts';
 
 const inputsMax = 6000;
 

@@ -1,4 +1,4 @@
-import { mutated, SeededRandom } from './mutations.js';
+import { mutated, SeededRandom } from './mutations.ts';
 
 // A mutation fuzzer. Each input is a small change to one in the corpus, and joins the corpus if the target shows a new
 // behaviour. The target's own description of its behaviour replaces compiler-measured coverage.

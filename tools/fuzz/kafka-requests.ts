@@ -9,8 +9,8 @@ import { readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
 import { Writer } from '@millrace/protocol/kafka/writer';
 import { root } from '#paths';
-import type { FuzzTarget } from './fuzzer.js';
-import type { SeededRandom } from './mutations.js';
+import type { FuzzTarget } from './fuzzer.ts';
+import type { SeededRandom } from './mutations.ts';
 
 // Fuzz target that passes request frames through all the Kafka request decoders. Invalid input must fail with a
 // `CodecError`. A valid request must use memory at most proportional to its size, and must survive being encoded and decoded

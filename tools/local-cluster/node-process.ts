@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { cliMain } from '#paths';
-import type { NodePlan } from './plan.js';
+import type { NodePlan } from './plan.ts';
 
 /** One run of a node. Its log is appended to a file, and its pid file exists while it runs. */
 export class NodeProcess {

@@ -1,6 +1,6 @@
 import { developmentLogin } from '#ts/model/config/development';
-import { NodeProcess } from './node-process.js';
-import { type ClusterPlan, defaultDirectory, planNodes } from './plan.js';
+import { NodeProcess } from './node-process.ts';
+import { type ClusterPlan, defaultDirectory, planNodes } from './plan.ts';
 
 /** Runs the nodes of a local cluster. A node that exits stays down until `restart`, so that the user can watch the failover. */
 export class Supervisor {

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { Mutant } from './table.js';
+import type { Mutant } from './table.ts';
 
 /** Selects the mutants whose name contains one of the targets, or all if none is given, in an order determined by the seed. */
 export function chooseMutants(

@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
-import { canSwitch } from './switches.js';
-import { isTypeScript, type Mutant } from './table.js';
+import { canSwitch } from './switches.ts';
+import { isTypeScript, type Mutant } from './table.ts';
 
 const sources = join(root, 'native', 'src');
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { chooseMutants } from './choose.js';
-import { problemsOf } from './fit.js';
-import { withSwitches } from './switches.js';
-import { type Mutant, readTable } from './table.js';
+import { chooseMutants } from './choose.ts';
+import { problemsOf } from './fit.ts';
+import { withSwitches } from './switches.ts';
+import { type Mutant, readTable } from './table.ts';
 
 const mutant = (overrides: Partial<Mutant>): Mutant => ({
   name: 'no lock',

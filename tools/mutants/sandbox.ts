@@ -1,10 +1,10 @@
 import { appendFileSync, closeSync, cpSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
-import { spawnStage } from '../stages/spawn-stage.js';
-import type { ProcessResult } from '../stages/tally.js';
-import { activeMutantSource, mutantVariable, withSwitches } from './switches.js';
-import { isTypeScript, type Mutant } from './table.js';
+import { spawnStage } from '../stages/spawn-stage.ts';
+import type { ProcessResult } from '../stages/tally.ts';
+import { activeMutantSource, mutantVariable, withSwitches } from './switches.ts';
+import { isTypeScript, type Mutant } from './table.ts';
 
 export interface Verdict {
   readonly isKilled: boolean;

@@ -1,7 +1,7 @@
 // Puts all Rust mutants into one build, because compiling the crate once for each would take hours. A function with mutants gets
 // one copy of its body for each, and an environment variable chooses among them at run time.
 
-import type { Mutant } from './table.js';
+import type { Mutant } from './table.ts';
 
 export const mutantVariable = 'MILLRACE_MUTANT';
 

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { nativeManifest, root } from '#paths';
-import { PackagingError, run } from './run.js';
+import { PackagingError, run } from './run.ts';
 
 // The processors that a release has packages for, by Node's names. An x64 machine builds both, so that a release does not wait
 // for an arm64 machine (decision 0197).

@@ -2,9 +2,9 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import parseLicense from 'spdx-expression-parse';
 import { packageLock, root, sdkInputs } from '#paths';
-import { type Architecture, architectures } from './architectures.js';
-import { unbundledPackages } from './program-tree.js';
-import { PackagingError, run } from './run.js';
+import { type Architecture, architectures } from './architectures.ts';
+import { unbundledPackages } from './program-tree.ts';
+import { PackagingError, run } from './run.ts';
 
 // Finds the third-party software in the release, and decides which licenses it may have. The bill of materials, the license
 // texts and the license check all use this list.

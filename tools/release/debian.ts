@@ -1,9 +1,9 @@
 import { cpSync, mkdirSync, renameSync, rmdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { root } from '#paths';
-import { type Architecture, architectures } from './architectures.js';
-import type { NodeRuntime } from './node-runtime.js';
-import { run } from './run.js';
+import { type Architecture, architectures } from './architectures.ts';
+import type { NodeRuntime } from './node-runtime.ts';
+import { run } from './run.ts';
 
 const configFile = 'etc/millrace/millrace.config.json';
 /** packaging/debian/postinst links `current` to a copy of this folder. */

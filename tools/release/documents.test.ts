@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { withoutDeadLinks } from './documents.js';
+import { withoutDeadLinks } from './documents.ts';
 
 const missingFile = (link: string) => (link === 'kept.md' ? undefined : `bench/${link}`);
 

@@ -2,8 +2,8 @@ import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node
 import { basename, dirname, join, relative } from 'node:path';
 import ts from 'typescript';
 import { packages, root, sourceCondition } from '#paths';
-import { copyDocuments } from './documents.js';
-import { PackagingError } from './run.js';
+import { copyDocuments } from './documents.ts';
+import { PackagingError } from './run.ts';
 
 /** The workspaces that are published. */
 export const publishedPackages = ['client', 'streams', 'connect'] as const;

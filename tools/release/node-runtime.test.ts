@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { requireSupportedNode } from './node-runtime.js';
+import { requireSupportedNode } from './node-runtime.ts';
 
 // The tests that download Node.js are in test/packages/contents.test.ts.
 

@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { root } from '#paths';
-import type { Architecture } from './architectures.js';
-import { type Component, licenseFilesIn, missingLicenseFiles } from './components.js';
-import { PackagingError, run } from './run.js';
+import type { Architecture } from './architectures.ts';
+import { type Component, licenseFilesIn, missingLicenseFiles } from './components.ts';
+import { PackagingError, run } from './run.ts';
 
 // The Node.js in the broker's packages, whichever Node.js runs the packaging. A file in packaging/ pins the SHA-256 of each
 // archive, and an archive with another hash is refused.

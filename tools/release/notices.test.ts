@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../../test/support/directory.js';
-import { type Component, libraryComponents, licenseProblem } from './components.js';
-import { noticeFiles, writeNotices } from './notices.js';
+import { newDirectory, removeDirectoriesAfterwards } from '../../test/support/directory.ts';
+import { type Component, libraryComponents, licenseProblem } from './components.ts';
+import { noticeFiles, writeNotices } from './notices.ts';
 
 removeDirectoriesAfterwards();
 

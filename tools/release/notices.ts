@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Spec, Validation } from '@cyclonedx/cyclonedx-library';
 import { root } from '#paths';
-import { type Component, licenseProblem } from './components.js';
-import { PackagingError } from './run.js';
+import { type Component, licenseProblem } from './components.ts';
+import { PackagingError } from './run.ts';
 
 // The two files in every package that describe its third-party software: a CycloneDX bill of materials, and the license texts.
 

@@ -1,9 +1,9 @@
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
-import { type Architecture, addonPathOf, binaryTool } from './architectures.js';
-import { copyDocuments } from './documents.js';
-import { run } from './run.js';
+import { type Architecture, addonPathOf, binaryTool } from './architectures.ts';
+import { copyDocuments } from './documents.ts';
+import { run } from './run.ts';
 
 /** The packages that the program loads from their own folders. uWebSockets.js is left to the operator (decision 0168). */
 export const unbundledPackages = ['node_modules/piscina', 'node_modules/@bokuweb/zstd-wasm'];

@@ -1,12 +1,12 @@
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
-import { type Architecture, addonPathOf } from './architectures.js';
-import { brokerComponents } from './components.js';
-import { readManifest, repositoryField } from './library-package.js';
-import { writeNotices } from './notices.js';
-import { unbundledPackages, writeAddon, writeProgramTree } from './program-tree.js';
-import { headersOf, newestGlibcVersion } from './system-libraries.js';
+import { type Architecture, addonPathOf } from './architectures.ts';
+import { brokerComponents } from './components.ts';
+import { readManifest, repositoryField } from './library-package.ts';
+import { writeNotices } from './notices.ts';
+import { unbundledPackages, writeAddon, writeProgramTree } from './program-tree.ts';
+import { headersOf, newestGlibcVersion } from './system-libraries.ts';
 
 /** Lays out the npm package `millrace`: the broker without Node.js, with an addon for each architecture. The image has the same files. */
 export async function writeServerPackage(target: string, architectures: readonly Architecture[]): Promise<void> {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseGlibcVersion } from './system-libraries.js';
+import { parseGlibcVersion } from './system-libraries.ts';
 
 const headers = `
   NEEDED               libstdc++.so.6

@@ -1,5 +1,5 @@
-import { type Architecture, binaryTool } from './architectures.js';
-import { PackagingError, run } from './run.js';
+import { type Architecture, binaryTool } from './architectures.ts';
+import { PackagingError, run } from './run.ts';
 
 const glibcLibrary = /^(lib(c|m|dl|rt|pthread)|ld-linux[\w-]*)\.so/;
 

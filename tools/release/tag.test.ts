@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { root } from '#paths';
-import { baselinePath } from '../tidy/surface-rule.js';
+import { baselinePath } from '../tidy/surface-rule.ts';
 
 /** Returns a function that runs a script in a repository with only the release script. */
 function inNewClone() {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseCampaignArguments } from './campaign-arguments.js';
+import { parseCampaignArguments } from './campaign-arguments.ts';
 
 test('parses known options in both spellings and passes the rest to the targets', () => {
   const args = ['--seed', '7', '--gate', '--seconds=5', '--target', 'a', '--target=b', 'x', '--list=1'];

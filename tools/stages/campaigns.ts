@@ -51,7 +51,7 @@ function script(name: string, path: string): Target {
 }
 
 /** Fuzzes the TypeScript decoders of Kafka requests. */
-const kafkaRequests = script('kafka_requests', 'dist/tools/fuzz-kafka.js');
+const kafkaRequests = script('kafka_requests', 'tools/fuzz-kafka.ts');
 
 const simTargets: readonly Target[] = [
   // The real store on a simulated disk: power cuts at every kind of boundary, kills, and crashes during recovery.

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { crossTools } from '../release/architectures.js';
-import { chromiumPath } from './chromium.js';
-import { postgresProgram } from './postgres.js';
+import { crossTools } from '../release/architectures.ts';
+import { chromiumPath } from './chromium.ts';
+import { postgresProgram } from './postgres.ts';
 
 const diskProbe = `
 place=$(mktemp -d) && ls /usr/lib/*/faketime && command -v fstrim resizepart >/dev/null && unshare --mount sh -ec '

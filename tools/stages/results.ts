@@ -7,12 +7,10 @@ import { appendFileSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { tryParseJson } from '@millrace/common/json';
 import { dist } from '#paths';
-import type { Cost } from './spawn-stage.js';
-import { isGreen, oneFlaky, type Tally } from './tally.js';
+import type { Cost } from './spawn-stage.ts';
+import type { Tally } from './tally.ts';
 
 export interface Result extends Partial<Cost> {
-  /** Identifies everything that the result depends on (fingerprints.ts). */
-  readonly fingerprint: string;
   readonly tally: Tally;
 }
 
@@ -21,7 +19,7 @@ interface Line extends Result {
   readonly seed: string;
 }
 
-export const resultsFolderOf = (script: string): string => join(dist, 'test-results', script);
+export const resultsFolderOf = (job: string): string => join(dist, 'test-results', job);
 
 export class Results {
   readonly file: string;
@@ -40,26 +38,14 @@ export class Results {
     this.seed = seed ?? this.#read().at(-1)?.seed ?? String(randomInt(2 ** 31));
   }
 
-  /**
-   * Returns the recorded result, unless the step has to run again. A flaky result stands, because passing once more would prove
-   * nothing.
-   */
-  standing(name: string, fingerprint: string): Result | undefined {
-    const result = this.#latest(name, fingerprint);
-    return result?.tally.failed === 0 ? result : undefined;
+  /** Returns the step's latest result, if it passed with this seed. */
+  passed(name: string): Result | undefined {
+    const latest = this.#read().findLast((line) => line.name === name);
+    return latest?.tally.failed === 0 && latest.seed === this.seed ? latest : undefined;
   }
 
-  /** Stores a result, and returns it. It becomes flaky if the step has passed after failing with the same fingerprint. */
-  record(name: string, result: Result): Result {
-    const earlier = this.#latest(name, result.fingerprint);
-    const isFlaky = isGreen(result.tally) && earlier !== undefined && !isGreen(earlier.tally);
-    const stored = isFlaky ? { ...result, tally: oneFlaky } : result;
-    appendFileSync(this.file, `${JSON.stringify({ name, seed: this.seed, ...stored })}\n`);
-    return stored;
-  }
-
-  #latest(name: string, fingerprint: string): Result | undefined {
-    return this.#read().findLast((line) => line.name === name && line.fingerprint === fingerprint);
+  record(name: string, result: Result): void {
+    appendFileSync(this.file, `${JSON.stringify({ name, seed: this.seed, ...result })}\n`);
   }
 
   #read(): readonly Line[] {
@@ -68,7 +54,7 @@ export class Results {
       .flatMap((line) => (tryParseJson(line) as Line | undefined) ?? []);
   }
 
-  /** The file for the output of a step's last failure. */
+  /** The file for the output of a step. */
   logOf(name: string): string {
     return join(this.#folder, `${name.replaceAll('/', '-')}.log`);
   }

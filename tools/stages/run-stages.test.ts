@@ -2,10 +2,10 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { Results } from './results.js';
-import { type RunOptions, runStages } from './run-stages.js';
-import type { Stage } from './stage.js';
-import { byCargo, byExitCode } from './tally.js';
+import { Results } from './results.ts';
+import { type RunOptions, runStages } from './run-stages.ts';
+import type { Stage } from './stage.ts';
+import { byCargo, byExitCode } from './tally.ts';
 
 const node = (script: string) => [process.execPath, '-e', script] as const;
 const passing: Stage = { name: 'passing', command: node(''), count: byExitCode };
@@ -31,9 +31,8 @@ async function run(
   const code = await runStages(stages, {
     filter: undefined,
     resumes: false,
-    jobs: 2,
+    concurrency: 2,
     results,
-    fingerprints: { of: ({ env }) => String(env?.['VERSION']), editedFileOf: ({ inputs }) => inputs?.[0] },
     ...options,
   });
   return { lines, code };
@@ -81,42 +80,23 @@ test('the stages of a lane run in order, and one that runs alone comes after all
   expect(written()).toEqual(['first', 'second', 'alone']);
 });
 
-test('a resumed run repeats only the stages that failed, changed or did not run, and counts all', async () => {
+test('a resumed run repeats only the stages that failed or did not run, and counts all', async () => {
   const stage = (name: string, code = 0) => shell(name, `echo ${name} >> order; exit ${code}`);
-  await run([stage('passed'), stage('changed'), stage('failed', 1)]);
+  await run([stage('passed'), stage('failed', 1)]);
   rmSync(join(folder, 'order'));
-  const { lines } = await run(
-    [stage('passed'), { ...stage('changed'), env: { VERSION: '2' } }, stage('failed', 1), stage('new')],
-    { resumes: true },
-  );
-  expect(written().sort()).toEqual(['changed', 'failed', 'new']);
-  expect(lines.at(-1)).toBe('3 passed, 1 failed');
-});
-
-test('a stage that fails and then passes is flaky until it changes', async () => {
-  const stage = shell('unsteady', '[ -e tried ] || ! touch tried');
-  await run([stage]);
-  for (const _ of [1, 2]) {
-    const { code, lines } = await run([stage], { resumes: true });
-    expect([code, ...lines.slice(-2)]).toEqual([1, expect.stringMatching(/^FLAKY unsteady/), '0 passed, 0 failed, 1 flaky']);
-  }
-  expect(await run([{ ...stage, env: { VERSION: '2' } }], { resumes: true })).toMatchObject({ code: 0 });
-  expect(await run([stage], { resumes: true })).toMatchObject({ code: 1 });
-});
-
-test('a result is not recorded if a file of its stage was written during the run', async () => {
-  await run([{ ...passing, inputs: ['a.test.ts'] }]);
-  expect((await run([passing], { resumes: true })).lines[0]).toBe('0 of 1 stages have a result that stands');
+  const { lines } = await run([stage('passed'), stage('failed', 1), stage('new')], { resumes: true });
+  expect(written().sort()).toEqual(['failed', 'new']);
+  expect(lines.at(-1)).toBe('2 passed, 1 failed');
 });
 
 test('neither a run beside this one nor a line that was cut off hides a result', () => {
-  const resultOf = (exitCode: number) => ({ fingerprint: '', tally: byExitCode({ exitCode, output: '' }) });
+  const resultOf = (exitCode: number) => ({ tally: byExitCode({ exitCode, output: '' }) });
   const first = new Results(folder, false);
   first.record('x', resultOf(0));
   appendFileSync(first.file, '{"name":');
   new Results(folder, true).record('x', resultOf(1));
   first.record('y', resultOf(0));
-  expect(['x', 'y'].filter((name) => new Results(folder, true).standing(name, ''))).toEqual(['y']);
+  expect(['x', 'y'].filter((name) => new Results(folder, true).passed(name))).toEqual(['y']);
 });
 
 test('a stage fails at its time limit if a process outside its group keeps its output open', async () => {
@@ -126,7 +106,7 @@ test('a stage fails at its time limit if a process outside its group keeps its o
 
 test('a campaign gets a new seed, unless it continues a run', () => {
   const first = new Results(folder, false);
-  first.record('target', { fingerprint: '', tally: byExitCode({ exitCode: 0, output: '' }) });
+  first.record('target', { tally: byExitCode({ exitCode: 0, output: '' }) });
   expect(new Results(folder, true).seed).toBe(first.seed);
   expect(new Results(folder, false).seed).not.toBe(first.seed);
 });
@@ -155,10 +135,14 @@ test('a missing optional tool skips the stage, or fails it if skipping is forbid
   expect(await run([stage])).toMatchObject({ code: 0, lines: expect.arrayContaining(['0 passed, 0 failed, 1 skipped']) });
 });
 
-test('a stage that needs a missing tool for only some tests runs, and reports the rest as skipped', async () => {
+test('a stage runs without the files that need a missing tool, and reports those as skipped', async () => {
   vi.stubEnv('PATH', '/nonexistent');
   vi.stubEnv('MILLRACE_NO_SKIP', '');
-  const { code, lines } = await run([{ ...passing, partlyNeeds: 'clippy' }]);
+  const files = [
+    { path: 'runs', needs: [] },
+    { path: 'lacks', needs: ['clippy'] },
+  ] as const;
+  const { code, lines } = await run([{ ...passing, command: node('process.exit(+(process.argv.at(-1) !== "runs"))'), files }]);
   expect([code, lines.at(-1)]).toEqual([0, '1 passed, 0 failed, 1 skipped']);
-  expect(lines).toContainEqual(expect.stringMatching(/^skipped passing \(part\): clippy is missing/));
+  expect(lines).toContainEqual(expect.stringMatching(/^skipped lacks: clippy is missing/));
 });

@@ -1,34 +1,30 @@
-import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { root } from '#paths';
-import type { Fingerprints } from './fingerprints.js';
-import { isPresent, type OptionalTool, optionalTools } from './optional-tools.js';
-import type { Result, Results } from './results.js';
-import { schedule } from './schedule.js';
-import { spawnStage } from './spawn-stage.js';
-import type { Stage } from './stage.js';
-import { add, emptyTally, isGreen, oneFailed, oneSkipped, totalLine } from './tally.js';
+import { isPresent, type OptionalTool, optionalTools } from './optional-tools.ts';
+import type { Result, Results } from './results.ts';
+import { schedule } from './schedule.ts';
+import { spawnStage } from './spawn-stage.ts';
+import type { Stage } from './stage.ts';
+import { add, emptyTally, oneFailed, oneSkipped, totalLine } from './tally.ts';
 
 export interface RunOptions {
   readonly filter: string | undefined;
-  /** Whether to leave out the stages whose recorded result stands. */
+  /** Whether to leave out the stages that have already passed. */
   readonly resumes: boolean;
   /** The most stages that run at once. */
-  readonly jobs: number;
+  readonly concurrency: number;
   readonly results: Results;
-  readonly fingerprints: Pick<Fingerprints, 'of' | 'editedFileOf'>;
 }
 
-/** A line of the summary. */
-interface Outcome extends Omit<Result, 'fingerprint'> {
+/** A line of the summary: a stage that ran, or a stage or file that lacks a tool. */
+interface Outcome extends Result {
   readonly name: string;
   readonly missingTool?: OptionalTool;
 }
 
-const secondsMaxDefault = 1_800;
+const secondsMaxDefault = 3_600;
 const progressEveryMs = 30_000;
-const nameWidth = 40;
-const costliestCount = 10;
+const nameWidth = 30;
 
 /**
  * Runs the stages, prints a summary and returns the exit code. The last line printed is the total, in its machine-readable
@@ -36,12 +32,12 @@ const costliestCount = 10;
  */
 export async function runStages(stages: readonly Stage[], options: RunOptions): Promise<number> {
   const { runnable, outcomes } = checkTools(stages.filter(({ filter }) => options.filter === undefined || filter !== undefined));
-  const due = runnable.filter((stage) => {
-    const result = options.resumes ? options.results.standing(stage.name, options.fingerprints.of(stage)) : undefined;
-    if (result !== undefined) outcomes.push({ name: stage.name, ...result });
+  const due = runnable.filter(({ name }) => {
+    const result = options.resumes ? options.results.passed(name) : undefined;
+    if (result !== undefined) outcomes.push({ name, ...result });
     return result === undefined;
   });
-  if (options.resumes) console.log(`${runnable.length - due.length} of ${runnable.length} stages have a result that stands`);
+  console.log(`running ${due.length} stages; their output is in ${relative(root, options.results.logOf('*'))}`);
 
   const running = new Set<string>();
   let doneCount = 0;
@@ -49,7 +45,7 @@ export async function runStages(stages: readonly Stage[], options: RunOptions): 
     () => console.log(`  … ${doneCount} of ${due.length} done; running ${[...running].join(', ')}`),
     progressEveryMs,
   );
-  await schedule(due, options.jobs, async (stage) => {
+  await schedule(due, options.concurrency, async (stage) => {
     running.add(stage.name);
     const outcome = { name: stage.name, ...(await runStage(stage, options)) };
     running.delete(stage.name);
@@ -57,21 +53,27 @@ export async function runStages(stages: readonly Stage[], options: RunOptions): 
     outcomes.push(outcome);
     console.log(lineOf(outcome));
   }).finally(() => clearInterval(progress));
+  if (due.length < runnable.length)
+    console.log(
+      `${runnable.length - due.length} stages passed earlier and did not run again, so they have not tested any later change`,
+    );
   return summarize(outcomes, options.results);
 }
 
-/** Returns the stages whose tools are present, and an outcome for each stage or part that lacks one. */
+/** Returns the stages with the files whose tools are present, and an outcome for each stage or file that lacks one. */
 function checkTools(stages: readonly Stage[]): { readonly runnable: readonly Stage[]; readonly outcomes: Outcome[] } {
-  const tools = new Set(stages.flatMap(({ needs = [], partlyNeeds = [] }) => needs.concat(partlyNeeds)));
+  const tools = new Set(stages.flatMap((stage) => [stage, ...(stage.files ?? [])]).flatMap(({ needs = [] }) => needs));
   const missing = [...tools].filter((tool) => !isPresent(tool));
   const outcomes: Outcome[] = [];
-  const lacks = (name: string, needed: readonly (OptionalTool | undefined)[] = []) => {
-    const missingTool = missing.find((tool) => needed.includes(tool));
+  const canRun = (name: string, needs: readonly OptionalTool[] = []) => {
+    const missingTool = missing.find((tool) => needs.includes(tool));
     if (missingTool !== undefined) outcomes.push({ name, missingTool, tally: maySkip(missingTool) ? oneSkipped : oneFailed });
-    return missingTool !== undefined;
+    return missingTool === undefined;
   };
-  const runnable = stages.filter(({ name, needs }) => !lacks(name, needs));
-  for (const { name, partlyNeeds } of runnable) lacks(`${name} (part)`, [partlyNeeds]);
+  const runnable = stages
+    .filter(({ name, needs }) => canRun(name, needs))
+    .map((stage) => (stage.files ? { ...stage, files: stage.files.filter(({ path, needs }) => canRun(path, needs)) } : stage))
+    .filter(({ files }) => files?.length !== 0);
   return { runnable, outcomes };
 }
 
@@ -79,21 +81,18 @@ function maySkip(tool: OptionalTool): boolean {
   return process.env['MILLRACE_NO_SKIP'] !== '1' || process.env['MILLRACE_MAY_SKIP']?.split(',').includes(tool) === true;
 }
 
-async function runStage(stage: Stage, { filter, results, fingerprints }: RunOptions): Promise<Result> {
-  const { name, command, env, secondsMax = secondsMaxDefault } = stage;
+async function runStage(stage: Stage, { filter, results }: RunOptions): Promise<Result> {
+  const { name, command, files = [], env, secondsMax = secondsMaxDefault } = stage;
   const isFiltered = filter !== undefined;
-  const ended = await spawnStage([...command, ...(isFiltered ? (stage.filter?.(filter) ?? []) : [])], { name, env, secondsMax });
-  const counted = stage.count(ended, isFiltered);
+  const args = [...files.map(({ path }) => path), ...(isFiltered ? (stage.filter?.(filter) ?? []) : [])];
+  const ended = await spawnStage([...command, ...args], { name, env, secondsMax, logFile: results.logOf(name) });
   // With a filter, most stages match no test, which is not a failure.
+  const counted = stage.count(ended, isFiltered);
   const tally = isFiltered && ended.exitCode === 0 && counted.passed === 0 ? emptyTally : counted;
-  if (tally.failed > 0) {
-    console.log(`${ended.output.trimEnd()}\n`);
-    writeFileSync(results.logOf(name), ended.output);
-  }
-  const result = { fingerprint: fingerprints.of(stage), tally, seconds: ended.seconds, cpuSeconds: ended.cpuSeconds };
-  const edited = fingerprints.editedFileOf(stage);
-  if (edited !== undefined) console.log(`  the result of ${name} is not recorded, because ${edited} was written during the run`);
-  return isFiltered || edited !== undefined ? result : results.record(name, result);
+  if (tally.failed > 0) console.log(`${ended.output.trimEnd()}\n`);
+  const result = { tally, seconds: ended.seconds, cpuSeconds: ended.cpuSeconds };
+  if (!isFiltered) results.record(name, result);
+  return result;
 }
 
 function lineOf({ name, tally, seconds = 0, cpuSeconds = 0 }: Outcome): string {
@@ -102,24 +101,14 @@ function lineOf({ name, tally, seconds = 0, cpuSeconds = 0 }: Outcome): string {
 }
 
 function summarize(outcomes: readonly Outcome[], results: Results): number {
-  const ran = outcomes.filter(({ missingTool }) => missingTool === undefined);
-  if (ran.length > 2 * costliestCount) {
-    const costliest = ran.toSorted((a, b) => (b.cpuSeconds ?? 0) - (a.cpuSeconds ?? 0)).slice(0, costliestCount);
-    console.log(
-      `\nThe stages that used the most CPU (${relative(root, results.file)} has all):\n${costliest.map(lineOf).join('\n')}\n`,
-    );
-  }
   for (const tool of new Set(outcomes.flatMap(({ missingTool }) => missingTool ?? []))) {
     const names = outcomes.filter(({ missingTool }) => missingTool === tool).map(({ name }) => name);
     console.log(
       `${maySkip(tool) ? 'skipped' : 'FAILED'} ${names.join(', ')}: ${tool} is missing (${optionalTools[tool].install})`,
     );
   }
-  for (const { name, tally } of ran) {
-    const log = relative(root, results.logOf(name));
-    if (tally.failed > 0) console.log(`FAILED ${name}: see ${log}`);
-    if (tally.flaky > 0)
-      console.log(`FLAKY ${name}: it failed, and then passed with no change; see ${log}, and "Resume a run" in CONTRIBUTING.md`);
+  for (const { name, tally, missingTool } of outcomes) {
+    if (tally.failed > 0 && missingTool === undefined) console.log(`FAILED ${name}: see ${relative(root, results.logOf(name))}`);
   }
   let total = outcomes.map(({ tally }) => tally).reduce(add, emptyTally);
   if (Object.values(total).every((count) => count === 0)) {
@@ -127,5 +116,5 @@ function summarize(outcomes: readonly Outcome[], results: Results): number {
     total = oneFailed;
   }
   console.log(totalLine(total));
-  return isGreen(total) ? 0 : 1;
+  return total.failed === 0 ? 0 : 1;
 }

@@ -3,7 +3,7 @@
 
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
-import type { Stage } from './stage.js';
+import type { Stage } from './stage.ts';
 
 const sampleMs = 2_000;
 const idleShareMin = 0.25;
@@ -13,10 +13,14 @@ const stageMemorySize = 2 * 2 ** 30;
 /**
  * The most stages that run at once by default. With more, a cluster can miss its heartbeats when all of them get busy together.
  */
-export const defaultJobs = Math.max(1, Math.min(2 * availableParallelism() + 1, Math.round(totalmem() / stageMemorySize)));
+export const defaultConcurrency = Math.max(1, Math.min(2 * availableParallelism() + 1, Math.round(totalmem() / stageMemorySize)));
 
 /** Calls `run` for each stage, in order as far as their lanes allow. */
-export async function schedule(stages: readonly Stage[], jobs: number, run: (stage: Stage) => Promise<void>): Promise<void> {
+export async function schedule(
+  stages: readonly Stage[],
+  concurrency: number,
+  run: (stage: Stage) => Promise<void>,
+): Promise<void> {
   // Lanes come first, because one that started late would be left to finish by itself.
   const waiting = stages
     .filter(({ runsAlone }) => !runsAlone)
@@ -25,7 +29,7 @@ export async function schedule(stages: readonly Stage[], jobs: number, run: (sta
   const canStart = ({ lane }: Stage) => lane === undefined || ![...running.keys()].some((other) => other.lane === lane);
   let isIdle = false;
   while (waiting.length + running.size > 0) {
-    const hasRoom = running.size < jobs && (running.size <= availableParallelism() || isIdle);
+    const hasRoom = running.size < concurrency && (running.size <= availableParallelism() || isIdle);
     const stage = hasRoom ? waiting.find(canStart) : undefined;
     if (stage === undefined) {
       isIdle = (await Promise.race([...running.values(), hasIdleCpu()])) === true;

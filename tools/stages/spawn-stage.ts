@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import { root } from '#paths';
-import type { ProcessResult } from './tally.js';
+import type { ProcessResult } from './tally.ts';
 
 const lineEveryMs = 15_000;
 const interrupts = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -17,6 +18,8 @@ interface SpawnOptions {
   readonly name: string;
   readonly secondsMax: number;
   readonly env?: Readonly<Record<string, string>> | undefined;
+  /** Receives the output while the command runs. */
+  readonly logFile?: string;
   /** What to print while the command runs: its output, or a line now and then. By default, nothing. */
   readonly shows?: 'output' | 'progress';
 }
@@ -46,7 +49,7 @@ export async function spawnStage(command: readonly [string, ...string[]], option
     stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
     detached: true,
   });
-  const output = collectOutput(child, options.shows === 'output');
+  const output = collectOutput(child, options);
   const times = text(child.stdio[3] as Readable);
   // A process that a test has left behind would slow the later stages.
   child.on('exit', () => killGroup(child));
@@ -70,11 +73,13 @@ export async function spawnStage(command: readonly [string, ...string[]], option
 }
 
 // Keeps only the end of a long output, which is where failures are reported.
-function collectOutput(child: ChildProcess, isLive: boolean): () => string {
+function collectOutput(child: ChildProcess, { shows, logFile }: SpawnOptions): () => string {
   let output = '';
+  if (logFile !== undefined) writeFileSync(logFile, '');
   const take = (chunk: string) => {
     output = (output + stripVTControlCharacters(chunk)).slice(-outputSizeMax);
-    if (isLive) process.stdout.write(chunk);
+    if (logFile !== undefined) appendFileSync(logFile, chunk);
+    if (shows === 'output') process.stdout.write(chunk);
   };
   child.stdout?.setEncoding('utf8').on('data', take);
   child.stderr?.setEncoding('utf8').on('data', take);

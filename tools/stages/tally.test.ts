@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { byCargo, byExitCode, byRuns, bySeeds, byVitest, totalLine } from './tally.js';
+import { byCargo, byExitCode, byRuns, bySeeds, byVitest } from './tally.ts';
 
-const counts = (passed: number, failed: number) => ({ passed, failed, skipped: 0, flaky: 0 });
+const counts = (passed: number, failed: number) => ({ passed, failed, skipped: 0 });
 
 test('cargo: sums the results of all binaries and counts ignored tests as failed', () => {
   const output = [
@@ -43,9 +43,4 @@ test('output without results is a failure regardless of the exit code', () => {
 test('a non-zero exit code is a failure even after a passing summary', () => {
   expect(byRuns({ exitCode: 139, output: '300 run, 0 failed\n' })).toEqual(counts(0, 1));
   expect(byExitCode({ exitCode: 2, output: 'fine' })).toEqual(counts(0, 1));
-});
-
-test('the total line mentions skips only if there are any', () => {
-  expect(totalLine({ passed: 3, failed: 0, skipped: 0, flaky: 0 })).toBe('3 passed, 0 failed');
-  expect(totalLine({ passed: 3, failed: 1, skipped: 2, flaky: 0 })).toBe('3 passed, 1 failed, 2 skipped');
 });

@@ -3,8 +3,6 @@ export interface Tally {
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
-  /** The number of stages that failed, and then passed although nothing had changed. */
-  readonly flaky: number;
 }
 
 export interface ProcessResult {
@@ -15,23 +13,20 @@ export interface ProcessResult {
 /** Parses a tool's result. Output without any recognizable result counts as a failure. */
 export type ResultParser = (result: ProcessResult, isFiltered?: boolean) => Tally;
 
-export const emptyTally: Tally = { passed: 0, failed: 0, skipped: 0, flaky: 0 };
+export const emptyTally: Tally = { passed: 0, failed: 0, skipped: 0 };
 export const onePassed: Tally = { ...emptyTally, passed: 1 };
 export const oneFailed: Tally = { ...emptyTally, failed: 1 };
 export const oneSkipped: Tally = { ...emptyTally, skipped: 1 };
-export const oneFlaky: Tally = { ...emptyTally, flaky: 1 };
 
 export function add(a: Tally, b: Tally): Tally {
-  return { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped, flaky: a.flaky + b.flaky };
+  return { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped };
 }
-
-export const isGreen = ({ failed, flaky }: Tally): boolean => failed + flaky === 0;
 
 /**
  * Formats the machine-readable total that is printed as the last line. Campaigns have their own words for the first two counts.
  */
-export function totalLine({ passed, failed, skipped, flaky }: Tally, good = 'passed', bad = 'failed'): string {
-  return `${passed} ${good}, ${failed} ${bad}${flaky > 0 ? `, ${flaky} flaky` : ''}${skipped > 0 ? `, ${skipped} skipped` : ''}`;
+export function totalLine({ passed, failed, skipped }: Tally, good = 'passed', bad = 'failed'): string {
+  return `${passed} ${good}, ${failed} ${bad}${skipped > 0 ? `, ${skipped} skipped` : ''}`;
 }
 
 /** Counts the whole stage as one check. */

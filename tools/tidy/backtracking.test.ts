@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { superLinearReason } from './backtracking.js';
+import { superLinearReason } from './backtracking.ts';
 
 test.each([
   /\s+$/,

@@ -1,4 +1,4 @@
-import type { Finding, Tree } from './tree.js';
+import type { Finding, Tree } from './tree.ts';
 
 /** Needs cargo, so the `addon-types` stage checks it. */
 const addonTypes = 'ts/native/generated/addon.d.ts';

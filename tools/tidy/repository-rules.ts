@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
-import { fileSizes } from './file-sizes.js';
-import { type Finding, isText, matchingLines, type Rule, type Tree } from './tree.js';
+import { fileSizes } from './file-sizes.ts';
+import { type Finding, isText, matchingLines, type Rule, type Tree } from './tree.ts';
 
 const sourceMap = 'docs/internals/source-map.md';
 const code = /\.(tsx?|css|html|mjs|js|rs|c|sh|proto|toml|json)$|^\.ci\/run$/;

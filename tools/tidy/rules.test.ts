@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import { generatedIsFresh } from './generated-rule.js';
-import * as repositoryRules from './repository-rules.js';
-import * as rustRules from './rust-rules.js';
-import { baselinePath, surfaceIsKept, surfacePath, updatedList } from './surface-rule.js';
-import type { Rule, Tree } from './tree.js';
-import * as typescriptRules from './typescript-rules.js';
+import { generatedIsFresh } from './generated-rule.ts';
+import * as repositoryRules from './repository-rules.ts';
+import * as rustRules from './rust-rules.ts';
+import { baselinePath, surfaceIsKept, surfacePath, updatedList } from './surface-rule.ts';
+import type { Rule, Tree } from './tree.ts';
+import * as typescriptRules from './typescript-rules.ts';
 
 interface Case {
   readonly rule: Rule;

@@ -1,5 +1,5 @@
-import { importsOf, moduleOf } from './rust-imports.js';
-import { matchingLines, type Rule } from './tree.js';
+import { importsOf, moduleOf } from './rust-imports.ts';
+import { matchingLines, type Rule } from './tree.ts';
 
 const rust = /^native\/(src|build\.rs)/;
 

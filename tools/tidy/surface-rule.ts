@@ -2,7 +2,7 @@
 // After the first release, `npm run generate` only adds to that list, so that breaking a promise takes an edit by hand, which a
 // reviewer sees. Until then nothing is promised, and it rewrites the list.
 
-import type { Finding, Tree } from './tree.js';
+import type { Finding, Tree } from './tree.ts';
 
 export const surfacePath = 'test/fixtures/stable-surface.txt';
 export const baselinePath = 'test/fixtures/baseline-release.txt';

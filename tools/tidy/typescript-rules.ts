@@ -1,6 +1,6 @@
 import ts from 'typescript';
-import { superLinearReason } from './backtracking.js';
-import { matchingLines, type Rule, testFile } from './tree.js';
+import { superLinearReason } from './backtracking.ts';
+import { matchingLines, type Rule, testFile } from './tree.ts';
 
 // TypeScript rules that an import linter cannot check.
 

@@ -1,5 +1,5 @@
 import { type Browser, chromium } from 'playwright-core';
-import { chromiumPath } from '../../../tools/stages/chromium.js';
+import { chromiumPath } from '#chromium';
 import { ofNode } from '../../harness/cluster.js';
 import { originOf } from '../cluster.js';
 import { patienceMs, roundMs } from '../plan.js';

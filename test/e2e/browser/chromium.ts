@@ -1,6 +1,6 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { type Browser, chromium } from 'playwright-core';
-import { chromiumPath } from '../../../tools/stages/chromium.js';
+import { chromiumPath } from '#chromium';
 
 const disabledFeatures = [
   // Chromium renders parts of its toolbar as web pages, even when headless. That takes a second of CPU for each window.

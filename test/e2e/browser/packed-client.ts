@@ -5,7 +5,7 @@ import { root } from '../../support/cli/command-wrapper.js';
 
 /** Writes the published package and its tarball into `folder`. */
 export function packClient(folder: string): void {
-  execFileSync(process.execPath, [join(root, 'dist/tools/client-package.js'), join(folder, 'package')]);
+  execFileSync(process.execPath, [join(root, 'tools/client-package.ts'), join(folder, 'package')]);
   execFileSync('npm', ['pack', '--silent', './package'], { cwd: folder });
 }
 

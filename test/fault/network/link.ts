@@ -9,7 +9,7 @@ const run = (command: string, args: string) => execFileSync(command, args.split(
 export function openLink(): void {
   const links = JSON.parse(run('ip', '-json link show up')) as readonly { readonly ifname?: string }[];
   if (links.some(({ ifname }) => ifname !== undefined))
-    throw new Error('this network namespace is in use; run these tests with: npm test -- --only fault/network');
+    throw new Error('this network namespace is in use; run these tests with: npm test -- --job ci --only fault/network');
   run('ip', 'link set lo mtu 1500 up');
 }
 

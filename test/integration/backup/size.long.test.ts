@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 
 const script = fileURLToPath(new URL('../../support/backup/synthetic-backup.mjs', import.meta.url));
 
-/** `npm run large-backup` sets this to 200. */
+/** The job `large-backup` sets this to 200. */
 const terabytes = process.env['BACKUP_TERABYTES'] ?? '2';
 
 test(`a backup of ${terabytes} TB is listed, searched and pruned within a heap of 64 MiB`, async ({ signal }) => {

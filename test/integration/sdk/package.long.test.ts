@@ -73,7 +73,7 @@ function readmeProgram(): string {
 }
 
 const packageDirectory = join(folder, 'package');
-beforeAll(() => void run(process.execPath, [join(root, 'dist/tools/client-package.js'), packageDirectory], root), 300_000);
+beforeAll(() => void run(process.execPath, [join(root, 'tools/client-package.ts'), packageDirectory], root), 300_000);
 
 test('npm installs the package by folder path outside the clone, and the SDK and every codec and schema format load', () => {
   const project = join(folder, 'by-path');
@@ -106,7 +106,7 @@ test('the package is not laid out over a folder that holds something else', () =
   const project = join(folder, 'precious');
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), '{"name":"mine"}');
-  const { status, stderr } = spawnSync(process.execPath, [join(root, 'dist/tools/client-package.js'), project]);
+  const { status, stderr } = spawnSync(process.execPath, [join(root, 'tools/client-package.ts'), project]);
   expect([status, String(stderr)]).toEqual([2, expect.stringContaining('is not empty')]);
   expect(readFileSync(join(project, 'package.json'), 'utf8')).toBe('{"name":"mine"}');
 });

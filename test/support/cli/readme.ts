@@ -43,7 +43,7 @@ export function killGroup({ pid }: ChildProcess): void {
 
 /** Makes a folder look like a clone that has been built, in which `npm run cluster` listens on `host`. */
 export function imitateClone(directory: string, host: string): void {
-  const tool = `#!/bin/sh\nexec "${process.execPath}" dist/tools/cluster.js "$@" --host ${host}\n`;
+  const tool = `#!/bin/sh\nexec "${process.execPath}" tools/cluster.ts "$@" --host ${host}\n`;
   mkdirSync(join(directory, 'bin'));
   writeFileSync(join(directory, 'bin/cluster'), tool, { mode: 0o755 });
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ scripts: { cluster: 'exec bin/cluster' } }));
