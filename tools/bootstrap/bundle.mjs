@@ -118,17 +118,8 @@ export async function buildBundle() {
   });
   const sources = [main, onDemand, extensions].flatMap(({ metafile }) => Object.keys(metafile?.inputs ?? {}));
   writeFileSync(sdkInputs, JSON.stringify(sources));
-  await minifyAgain(bundle);
   // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));
   await precompress(filesUnder(output, (path) => /\/(sdk(-\w+)*\.js|zstd\.wasm)$/.test(path)));
   writeStamp(stampFile, stamp);
-}
-
-/** Vite's minifier takes another 2.5 % off the compressed size of esbuild's output. @param {string} file */
-async function minifyAgain(file) {
-  const { minify } = await import('vite');
-  const { code, errors } = await minify(file, readFileSync(file, 'utf8'), { module: true, compress: { target: 'es2024' } });
-  if (errors.length > 0) throw new Error(`cannot minify ${file}: ${errors[0]?.message}`);
-  writeFileSync(file, code);
 }

@@ -53,7 +53,8 @@ test('Node: reports ECONNREFUSED when nothing is listening', async () => {
 
 test('browser: the bundle is small, self-contained and imports no Node modules', () => {
   const source = readFileSync(new URL('sdk.js', bundleFolder));
-  expect(gzipSync(source, { level: 9 }).length).toBeLessThanOrEqual(83_000);
+  // The limit was set 5 % above the size, so that it stops a new library but not a bug fix.
+  expect(gzipSync(source, { level: 9 }).length).toBeLessThanOrEqual(88_000);
   for (const file of readdirSync(bundleFolder).filter((name) => /^sdk.*\.js$/.test(name))) {
     const text = readFileSync(new URL(file, bundleFolder), 'utf8');
     expect(text.match(/(?:(?<!["`])from\s*["']|import\(\s*["'`])(?!\.\/sdk[-.])[^"'`]*["'`]/g) ?? []).toEqual([]);
