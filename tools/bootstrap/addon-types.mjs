@@ -31,7 +31,7 @@ export async function currentAddonTypes(lock) {
  * members of `Addon`. Fields and arrays are read-only, because they are copied when they cross N-API.
  * @param {string} jsonLines
  */
-export function renderAddonTypes(jsonLines) {
+function renderAddonTypes(jsonLines) {
   /** @type {Definition[]} */
   const all = jsonLines.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]));
   all.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name));

@@ -89,13 +89,13 @@ const progressBar = / *Building \[[=> ]*\] (\d+)\/(\d+)(?:: ([^\r\n]*))?[^\r\n]*
  * and their build scripts.
  * @param {string} stderr
  */
-export function cargoProgress(stderr) {
+function cargoProgress(stderr) {
   const [, done, total, crates] = [...stderr.matchAll(progressBar)].at(-1) ?? [];
   if (done === undefined) return undefined;
   return crates === undefined ? `${done}/${total}` : `${done}/${total}: ${crates.trim()}`;
 }
 
 /** @param {string} stderr */
-export function withoutProgressBars(stderr) {
+function withoutProgressBars(stderr) {
   return stderr.replace(progressBar, '').replaceAll('\x1b[K', '');
 }

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, utimesSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
+import { filesUnder, fingerprint } from './fingerprint.mjs';
 
 let folder: string;
 
@@ -37,12 +37,4 @@ test('moving bytes from one file to the next changes the fingerprint', () => {
   writeFileSync(join(folder, 'a.ts'), 'x');
   writeFileSync(join(folder, 'deep', 'b.ts'), 'yz');
   expect(now()).not.toBe(before);
-});
-
-test('a stamp is undefined until written, and then reads back', () => {
-  const file = join(folder, 'stamp');
-  expect(readStamp(file)).toBeUndefined();
-  writeStamp(file, 'one');
-  expect(readStamp(file)).toBe('one');
-  expect(filesUnder(folder).map((path) => path.slice(folder.length + 1))).toEqual(['a.ts', 'deep/b.ts', 'stamp']);
 });

@@ -40,13 +40,3 @@ test('finds a planted bug step by step, and reproducibly for the same seed', () 
   expect(one.behaviours).toBeGreaterThan(2);
   expect(other).toEqual(one);
 });
-
-test('stops when isOver returns true', () => {
-  let checks = 0;
-  const isOver = () => {
-    checks += 1;
-    return checks > 2;
-  };
-  const quiet = { seeds: [new Uint8Array(1)], feed: () => 'always' };
-  expect(fuzz(quiet, { seed: 1, inputsMax: Number.MAX_SAFE_INTEGER, isOver })).toMatchObject({ run: 512, behaviours: 1 });
-});

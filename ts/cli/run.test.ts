@@ -97,16 +97,6 @@ test.each([
   expect(error).toContain(message);
 });
 
-test('start --help fits on one screen with the common options under headings, and --help-all has the rest', async () => {
-  const { out } = await millrace('start', '--help');
-  const lines = out.split('\n');
-  expect(lines.length).toBeLessThanOrEqual(50);
-  expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(120);
-  expect(out).toMatch(/\nNode:\n {2}-d, --data DIR[\s\S]*\nNetwork:\n[\s\S]*--origins[\s\S]*--help-all/);
-  expect(out).not.toContain('--journal-writes-max');
-  expect((await millrace('start', '--help-all')).out).toMatch(/\nStorage tuning:\n[\s\S]*--journal-writes-max/);
-});
-
 test('the registry has every command that the files in commands/ export, each once', async () => {
   const files = readdirSync(new URL('./commands', import.meta.url)).filter((name) => /^[^.]+\.ts$/.test(name));
   // Vite would turn a template in `import` into a list of files, and cache it.

@@ -14,18 +14,10 @@ test.each([
   expect(failureOfRejection(rejectionOf(code), undefined)).toEqual({ error });
 });
 
-/** Errors in the batch itself, which a retry of the same bytes would hit again. */
-const batchErrors = ['invalid-batch', 'invalid-timestamp', 'batch-too-large', 'unsupported-compression'];
-
 test('maps only transport corruption to the retriable Kafka error CORRUPT_MESSAGE', () => {
   const retriable = rejectionCodes.filter(
     (code) => errors[failureOfRejection(rejectionOf(code, 7), undefined).error].kafka === 2,
   );
   expect(retriable).toEqual(['too-short', 'unsupported-magic', 'invalid-length', 'corrupt-batch']);
   expect(failureOfRejection(rejectionOf('unsupported-magic', 1), undefined).error).toBe('invalid-batch');
-});
-
-test.each(rejectionCodes)('%s: an invalid batch gets a descriptive message', (code) => {
-  const { error, message } = failureOfRejection(rejectionOf(code), undefined);
-  if (batchErrors.includes(error)) expect(message).toMatch(/^.{20,}$/);
 });

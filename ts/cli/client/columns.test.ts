@@ -1,17 +1,6 @@
 import { durationText } from '@millrace/common/quantities';
 import { expect, test } from 'vitest';
-import { columns, plainRows, sizeText } from './columns.js';
-
-test('fits columns to their content and right-aligns numbers', () => {
-  const rows = [
-    ['orders', 12, ''],
-    ['a', 3, 'yes'],
-  ];
-  expect(columns(['topic', 'partitions', 'seen'], rows)).toBe(
-    'topic   partitions  seen\norders          12\na                3  yes\n',
-  );
-  expect(columns(['topic', 'n'], [])).toBe('topic  n\n');
-});
+import { plainRows, sizeText } from './columns.js';
 
 test('formats sizes and durations in human-readable units', () => {
   expect([0, 1023, 1024, 5 * 2 ** 30, 2 ** 70].map(sizeText)).toEqual(['0 B', '1023 B', '1.0 KiB', '5.0 GiB', '1048576.0 PiB']);

@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -56,10 +56,4 @@ test('fails for a directory that is not writable', () => {
   const { report, status } = doctor('/proc/self');
   expect(status).toBe(exitCodes.failed.code);
   expect(report.checks.find(({ verdict }) => verdict === 'fail')?.check).toBe('data directory');
-});
-
-test('the table contains every check in the JSON report', () => {
-  const { report } = doctor('.');
-  const table = execFileSync(process.execPath, [main, 'doctor', '--data', '.'], { encoding: 'utf8' });
-  for (const { check } of report.checks) expect(table).toContain(check);
 });

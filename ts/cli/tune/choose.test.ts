@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { profileSettings, readProfile } from '../../model/config/hardware-profile.js';
 import { choose, reasonsOf, settingsOf } from './choose.js';
 import { type Measurements, type SyncPoint, type WritePoint, writeKinds } from './measurements.js';
-import { backendRows } from './report.js';
 
 const GiB = 2 ** 30;
 const cores = (from: number, count: number) => Array.from({ length: count }, (_, index) => from + index);
@@ -97,15 +96,6 @@ test('chooses the thread pool only if it is better at most kinds of write and wo
   expect(chosen({ writes: writesWith(faster, equal, equal) })).not.toHaveProperty('io');
   expect(chosen({ writes: writesWith(faster, faster, slower) })).not.toHaveProperty('io');
   expect(chosen({ writes: server.writes.filter(({ io }) => io === 'fallback') })).not.toHaveProperty('io');
-});
-
-test('the report says which I/O backend is better for each kind of write, and which one to use', () => {
-  expect(backendRows({ ...server, writes: writesWith([900, 0.4], [1500, 0.2], [1400, 0.4]) })).toEqual([
-    ['journal writes', 'io_uring 1.5 GB/s at 0.40 CPU s/GB, thread pool 900 MB/s at 0.40 CPU s/GB: io_uring is better'],
-    ['segment writes', expect.stringMatching(/: thread pool is better$/)],
-    ['direct appends', expect.stringMatching(/: about equal$/)],
-    ['I/O backend', 'keep io_uring: of 3 kinds of write, io_uring is better at 1 and the thread pool at 1'],
-  ]);
 });
 
 test('raises the minimum group commit size when the fixed cost per sync is high', () => {

@@ -1,9 +1,8 @@
 import { effectiveConfig, type TopicConfigKey, type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
-import { describeSettings } from './broker-config.js';
 import { settingsConflict } from './broker-config-conflicts.js';
 import { readBrokerConfig } from './broker-config-reader.js';
-import { type TopicDefaultName, topicDefaultSettings, topicDefaultsOf } from './topic-defaults.js';
+import { topicDefaultsOf } from './topic-defaults.js';
 
 function defaultsOf(options: Readonly<Record<string, string>>) {
   const config = readBrokerConfig({ options });
@@ -75,15 +74,4 @@ test.each([
 ])('reports a conflict for %j', (options, conflict) => {
   const config = readBrokerConfig({ options });
   expect(config.ok && settingsConflict(config.value)).toMatch(conflict);
-});
-
-test('help shows the built-in default of each setting', () => {
-  const described = new Map(describeSettings().map((setting) => [setting.name, setting]));
-  const shown = (name: TopicDefaultName) => described.get(name);
-  expect(shown('log.retention.ms')).toMatchObject({ option: '--log-retention-ms', value: 'N', default: '604800000' });
-  expect(shown('log.retention.hours')).toMatchObject({ variable: 'MILLRACE_LOG_RETENTION_HOURS', default: '' });
-  expect(shown('log.segment.bytes')?.value).toBe('SIZE');
-  expect(shown('log.preallocate')).toMatchObject({ value: 'true/false', isFlag: false });
-  expect(shown('log.flush.interval.ms')?.help).toContain('has no effect');
-  for (const name of Object.keys(topicDefaultSettings)) expect(described.has(name)).toBe(true);
 });

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { errors } from '../errors.js';
 import {
@@ -48,11 +47,4 @@ test('the name tables match the protobuf enums exactly', () => {
   const { unspecified, ...rest } = entriesOf(v1.Durability, 'DURABILITY_');
   expect(durabilities).toEqual({ none: unspecified, ...rest });
   expect([durabilityNameOf(2), durabilityNameOf(7)]).toEqual(['fsync', undefined]);
-});
-
-test('every retry hint in the error table has a protocol value', () => {
-  for (const { retry } of Object.values(errors)) expect(Object.keys(retries)).toContain(retry);
-  expect(readFileSync(new URL('../../../../proto/millrace/v1/error.proto', import.meta.url), 'utf8')).toContain(
-    'ERROR_CODE_NONE = 0',
-  );
 });

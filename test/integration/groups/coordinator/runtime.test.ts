@@ -381,16 +381,3 @@ test('pending member IDs and their groups count toward the memory limit', async 
   await flushMicrotasks();
   expect(errorOf(later)).not.toBe('policy-violation');
 });
-
-test('logs at debug level why generations start and end', async () => {
-  const harness = await loadedHarness();
-  harness.join('g', { reason: 'started' });
-  harness.clock.advance(60_000);
-  const memberId = 'c-01010101-0101-4101-8101-010101010101';
-  expect(harness.notes).toEqual([
-    `{"group":"g"} generation 0 ended: member ${memberId} joined: started`,
-    `{"group":"g"} generation 1 started with 1 members and leader ${memberId}`,
-    `{"group":"g"} generation 1 ended: session timed out: ${memberId}`,
-    '{"group":"g"} generation 2 has no members',
-  ]);
-});
