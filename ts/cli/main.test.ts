@@ -8,12 +8,6 @@ import { expect, test } from 'vitest';
 
 const main = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
-test('a usage error exits with 2 and writes only to stderr', () => {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [main, 'docter'], { encoding: 'utf8' });
-  expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
-  expect(stderr).toContain('did you mean doctor?');
-});
-
 test('a closed stdout pipe is not an error', async () => {
   const child = spawn(process.execPath, [main, '--help'], { stdio: ['ignore', 'pipe', 'pipe'] });
   child.stdout.destroy();

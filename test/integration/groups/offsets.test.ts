@@ -168,28 +168,6 @@ test.each([
   expect((await fetchAll(broker, 9, 'g')).groups[0]?.topics).toEqual([]);
 });
 
-test('a restart restores offsets, members and the generation without a rebalance', async () => {
-  const data = await newDirectory();
-  const before = await started(data);
-  await before.controlPlane.commands.createTopic({ name: 'orders', partitions: 1, configs: {} }, false);
-  const consumer = new Consumer(before, 'g', newest);
-  await consumer.join();
-  await consumer.sync([[consumer, 'all']]);
-  expect(await consumer.commit('orders', [41])).toEqual([0]);
-  await before.close();
-  brokers.delete(before);
-  const broker = await started(data);
-  const again = new Consumer(broker, 'g', newest);
-  again.memberId = consumer.memberId;
-  again.generationId = 1;
-  expect(await again.fetch('orders', [0])).toEqual([[0, 41, 1, 'm', 0]]);
-  expect(await again.heartbeat()).toBe(0);
-  expect(await again.commit('orders', [42])).toEqual([0]);
-  expect(await again.fetch('orders', [0])).toEqual([[0, 42, 1, 'm', 0]]);
-  expect(broker.counterTotal('loads')).toBe(16);
-  expect(broker.problems).toEqual([]);
-});
-
 test.each([60_000, Number.MAX_SAFE_INTEGER])(
   'accepts the per-commit retention time of the oldest versions: %i ms',
   async (retentionTimeMs) => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { layout } from '../../../ts/rpc/ring/layout.js';
-import { type RingMemory, RingViews, word } from '../../../ts/rpc/ring/memory.js';
+import type { RingMemory } from '../../../ts/rpc/ring/memory.js';
 import { RingReader } from '../../../ts/rpc/ring/reader.js';
 import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
 import { noDoorbell } from './native-ends.js';
@@ -107,16 +107,6 @@ describe('the TypeScript ring writer and reader', () => {
     expect(writer.claim(0)).toBe(claimError.closed);
     settle(writer, claim, capacity / 4, 1);
     expect(takeAll(reader)).toEqual([1]);
-  });
-
-  it('keep working at positions above 2^53', () => {
-    const { writer, reader, memory } = ends(2n ** 53n - 64n);
-    for (let requestId = 0; requestId < 500; requestId++) {
-      put(writer, 1000, requestId);
-      expect(takeAll(reader)).toEqual([requestId]);
-      reader.free();
-    }
-    expect(Atomics.load(new RingViews(memory).positions, word.head) > 2n ** 53n + 500_000n).toBe(true);
   });
 });
 

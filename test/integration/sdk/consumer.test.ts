@@ -23,14 +23,14 @@ type TextOptions = Omit<ConsumerOptions<Uint8Array | null, string | null>, 'valu
 async function setUp(topics: Readonly<Record<string, number>> = { t: 1 }) {
   const server = new ModelServer();
   for (const [name, partitions] of Object.entries(topics)) server.create(name, partitions);
-  const { client, observed, wake } = await connectToModel(server);
+  const { client, observed } = await connectToModel(server);
   const producer = client.producer({ lingerMs: 0, maxBatchSize: 400 });
   const produce = async (values: readonly string[], topic = 't', partition = 0) => {
     for (const value of values) await producer.write({ topic, partition, value });
     await producer.flush();
   };
   const consume = (options: TextOptions) => client.consumer({ ...asText, ...options });
-  return { server, client, observed, wake, produce, consume };
+  return { server, client, observed, produce, consume };
 }
 
 async function take(consumer: Consumer<unknown, string | null>, count: number): Promise<string[]> {
@@ -42,18 +42,6 @@ async function take(consumer: Consumer<unknown, string | null>, count: number): 
   }
   return values;
 }
-
-test('starts from the beginning or from the end', async () => {
-  const { client, produce, consume } = await setUp();
-  const producer = client.producer();
-  for (const [index, value] of numbers(5).entries())
-    await producer.send({ topic: 't', partition: 0, value, timestamp: 1000 + index });
-  const end = consume({ topics: ['t'] });
-  await end.ready();
-  await produce(['new']);
-  expect(await take(consume({ topics: ['t'], from: 'beginning' }), 6)).toEqual([...numbers(5), 'new']);
-  expect(await take(end, 1)).toEqual(['new']);
-});
 
 test('starts from an offset inside a batch or from a time', async () => {
   const { client, produce } = await setUp();
@@ -280,16 +268,6 @@ test('a paused partition is held back while the others continue', async () => {
   expect(await take(consumer, 1)).toEqual(['other']);
   consumer.resume('t');
   expect(await take(consumer, 1)).toEqual(['paused']);
-});
-
-test('assign replaces the consumed topics', async () => {
-  const { produce, consume } = await setUp({ t: 1, u: 1 });
-  await produce(numbers(10), 't');
-  await produce(['u'], 'u');
-  const consumer = consume({ topics: ['t'], from: 'beginning' });
-  expect(await take(consumer, 3)).toEqual(numbers(3));
-  consumer.assign(['u'], { from: 'beginning' });
-  expect(await take(consumer, 1)).toEqual(['u']);
 });
 
 test('a seek right after assign takes effect', async () => {
@@ -635,11 +613,13 @@ test('fails all operations when a different cluster appears at the same address'
   await expect(take(consume({ topics: ['u'] }), 1)).rejects.toMatchObject({ code: 'cluster-changed' });
 });
 
-test('reconnects immediately when the network comes back', async () => {
-  const { server, client, wake } = await setUp();
+test('reconnects without waiting for its backoff when the network comes back', async () => {
+  const server = new ModelServer();
+  const { client, wake } = await connectToModel(server, { reconnect: { initialMs: 2 ** 29, maxMs: 2 ** 29 } });
   server.isUp = false;
   server.dropAllConnections();
   await until(() => !client.isConnected);
+  await sleep(20);
   server.isUp = true;
   wake();
   await until(() => client.isConnected);

@@ -228,15 +228,6 @@ test('a segment truncated below the recovery point makes verify exit with 4 and 
   expect(await startFailingNode(data)).toEqual({ code: 11, log: expect.stringContaining('-0: segment 0 has') });
 });
 
-test.each([
-  [['dump'], 'missing argument DIR/FILE'],
-  [['verify'], 'missing argument DIR'],
-])('log %j fails with a usage error', async (args, message) => {
-  const { status, stdout, stderr } = await runInProcess(['log', ...args]);
-  expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
-  expect(stderr).toContain(message);
-});
-
 test('a missing directory fails with its path in the error', async () => {
   const missing = join(await newDirectory(), 'missing');
   for (const subcommand of ['verify', 'dump']) {

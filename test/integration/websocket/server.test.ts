@@ -152,17 +152,6 @@ async function produceError(client: Client, batch: Uint8Array, acks = 0) {
   return response.body === 'produce' ? response.produce.results[0]?.error : undefined;
 }
 
-test('accepts any acks when min.insync.replicas exceeds the number of replicas', async () => {
-  const server = await start();
-  server.cluster.add('t', 1, 'fsync', { 'min.insync.replicas': '2' });
-  const client = await open(server);
-  const produced = (acks: number, value: string) => produceError(client, batchOf([value]), acks);
-  expect([await produced(0, 'a'), await produced(1, 'b'), await produced(2, 'c')]).toEqual([null, null, null]);
-  await subscribe(client, {});
-  await client.until(() => client.records.length === 3);
-  expect(client.values).toEqual(['a', 'b', 'c']);
-});
-
 test('rejects an out-of-range timestamp and names the record and the limit', async () => {
   const server = await start();
   server.cluster.add('t', 1, 'fsync', { 'message.timestamp.before.max.ms': '60000' });

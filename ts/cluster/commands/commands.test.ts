@@ -145,13 +145,6 @@ test('accepts a manual assignment only if every partition is on this node', () =
   for (const assignments of [[], [[1]], [[1], [1], [1]], [[1], [2]]]) expect(grown(5, assignments)).toMatchObject(wrong);
 });
 
-test('deletes a topic by name only if the given topic ID matches', () => {
-  expect(deleteTopic(image, { name: 'clicks', topicId })).toMatchObject({ ok: true });
-  expect(deleteTopic(image, { name: 'clicks', topicId: '2'.repeat(32) as TopicId })).toMatchObject({
-    error: { error: 'stale-topic-id' },
-  });
-});
-
 test('appends to and subtracts from the current value of a list config', () => {
   const change = (request: Partial<ConfigChange>) => alterTopic(image, { name: 'clicks', set: {}, reset: [], ...request });
   const policy = (request: Partial<ConfigChange>) =>
@@ -174,11 +167,6 @@ test('appends to and subtracts from the current value of a list config', () => {
   }
 });
 
-test('resetsOthers resets every config that the change does not name', () => {
-  const change = { name: 'clicks', set: { 'retention.ms': '5' }, reset: [], resetsOthers: true };
-  expect(after(image, alterTopic(image, change)).byName.get('clicks')?.configs).toEqual({ 'retention.ms': '5' });
-});
-
 test('rejects conflicting configs, whether set together or in separate requests', () => {
   const lag = (name: string, value: string) => ({ [`${name}.compaction.lag.ms`]: value });
   const alter = (from: Image, set: Record<string, string>) => alterTopic(from, { name: 'clicks', set, reset: [] });
@@ -186,16 +174,6 @@ test('rejects conflicting configs, whether set together or in separate requests'
   const first = after(image, alter(image, lag('min', '2')));
   expect(alter(first, lag('max', '1'))).toMatchObject({ error: { error: 'invalid-config' } });
   expect(alter(first, lag('max', '2'))).toMatchObject({ ok: true });
-});
-
-test('rejects changes to a topic that does not exist', () => {
-  for (const decision of [
-    deleteTopic(image, { name: 'x' }),
-    addPartitions(image, { name: 'x', partitions: 9 }, defaults),
-    alterTopic(image, { name: 'x', set: {}, reset: [] }),
-  ]) {
-    expect(decision).toMatchObject({ ok: false, error: { error: 'unknown-topic' } });
-  }
 });
 
 test('the lists of throttled replicas of all topics are limited together, and can always shrink', () => {

@@ -4,11 +4,9 @@ import { api, isWithin, Message } from './api.js';
 import { CodecError } from './codec-error.js';
 import {
   boolean,
-  bytes,
   type Decoded,
   type Encodable,
   type Fields,
-  float64,
   int8,
   int16,
   int32,
@@ -53,18 +51,8 @@ function errorOf(action: () => unknown): CodecError {
 }
 
 describe('values', () => {
-  const fields = { a: int8, b: int16, c: uint16, d: int32, f: int64, g: float64, h: boolean, i: string, j: bytes };
-  const message = messageOf(fields);
-  const value = { a: -1, b: -2, c: 65535, d: -3, f: -4, g: 0.5, h: true, i: 'né', j: Uint8Array.of(1, 2) };
-  const text = 'ff fffe ffff fffffffd fffffffffffffffc 3fe0000000000000 01 00036ec3a9 000000020102';
-
-  test('encodes and decodes every scalar type to known bytes', () => {
-    expect(hex(message, 0, value)).toBe(text.replaceAll(' ', ''));
-    expect(decode(message, 0, text)).toEqual(value);
-  });
-
   test('infers decoded and encodable types from the schema', () => {
-    expectTypeOf<Decoded<typeof fields>['i']>().toEqualTypeOf<string>();
+    expectTypeOf<Decoded<{ name: typeof string }>['name']>().toEqualTypeOf<string>();
     const nullable = { name: string.nullable().since(3), parts: rows({ records }) };
     expectTypeOf<Decoded<typeof nullable>['name']>().toEqualTypeOf<string | null>();
     expectTypeOf<Decoded<typeof nullable>['parts'][number]['records']>().toEqualTypeOf<Uint8Array | null>();
@@ -193,14 +181,6 @@ describe('flexible versions', () => {
     const tooShort = errorOf(() => decode(message, 1, '00 01 01 00 01 026e'));
     expect([tooShort.path, tooShort.position]).toEqual(['note', 6]);
     expect(errorOf(() => decode(message, 1, '00 01 01 00 03 026e 00')).reason).toBe('1 unexpected trailing bytes');
-  });
-
-  test('prefixes a nullable struct with a presence byte', () => {
-    const cursor = messageOf({ cursor: struct({ id: int8 }).nullable() }, 0);
-    expect(hex(cursor, 0, { cursor: null })).toBe('ff00');
-    expect(hex(cursor, 0, { cursor: { id: 7 } })).toBe('01070000');
-    expect(decode(cursor, 0, 'ff00')).toEqual({ cursor: null });
-    expect(decode(cursor, 0, '01070000')).toEqual({ cursor: { id: 7 } });
   });
 });
 

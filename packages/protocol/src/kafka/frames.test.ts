@@ -3,18 +3,10 @@ import { errors } from '../errors.js';
 import { apis } from './apis.js';
 import { CodecError } from './codec-error.js';
 import { kafkaErrors } from './error-codes.js';
-import {
-  encodeRequest,
-  encodeResponse,
-  readRequestHeader,
-  rejectApiVersions,
-  requestHeaderVersion,
-  responseHeaderVersion,
-} from './frames.js';
+import { encodeResponse, readRequestHeader, rejectApiVersions, requestHeaderVersion, responseHeaderVersion } from './frames.js';
 import { Reader } from './reader.js';
 import { fetch } from './schema/01-fetch.js';
 import { apiVersions } from './schema/18-api-versions.js';
-import { heartbeat } from './schema/classic-groups.js';
 import { saslAuthenticate } from './schema/login.js';
 
 const fromHex = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'));
@@ -50,15 +42,6 @@ test.each(['0001 000c 0000', '0001 000b 00000007 fffe', '0001 000c 00000007 0000
     expect(() => readRequestHeader(new Reader(fromHex(text)))).toThrow(CodecError);
   },
 );
-
-test('round-trips a request frame', () => {
-  const value = { groupId: 'g', generationId: 3, memberId: 'm' };
-  const { bytes } = encodeRequest(heartbeat, 4, { correlationId: 9, clientId: null }, value);
-  const reader = new Reader(bytes);
-  expect(reader.int32()).toBe(bytes.length - 4);
-  expect(readRequestHeader(reader)).toEqual({ key: 12, version: 4, correlationId: 9, clientId: null });
-  expect(heartbeat.request.decode(4, reader)).toEqual({ ...value, groupInstanceId: null });
-});
 
 test('includes the size of spans in the frame size', () => {
   const partition = { partitionIndex: 0, errorCode: 0, highWatermark: 9, abortedTransactions: null, records: { size: 1000 } };

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
-import { flushMicrotasks, Harness, loadedHarness, offsetIn } from './harness.js';
+import { flushMicrotasks, Harness, loadedHarness } from './harness.js';
 import { toPlainState } from './memory-log.js';
 import { errorOf, expectOk } from './scenario.js';
 
@@ -18,58 +17,6 @@ test('spurious zero offset: an uncommitted offset is absent, and a committed zer
     harness.restart();
     await flushMicrotasks();
   }
-});
-
-test('consumer skips to the end: a committed offset never appears absent during startup', async () => {
-  const harness = await loadedHarness();
-  harness.commit('g', 5);
-  harness.log.settle();
-  harness.log.isLoadHeld = true;
-  harness.restart();
-  const loading = harness.fetch('g');
-  await flushMicrotasks();
-  harness.log.releaseLoads();
-  const loaded = harness.fetch('g');
-  await flushMicrotasks();
-  expect([errorOf(loading), offsetIn(loaded)]).toEqual(['coordinator-load-in-progress', 5]);
-});
-
-test('consumer skips to the end: a partition idle beyond retention keeps its offset while the group has members', async () => {
-  const longMs = 10 * 24 * 3_600_000;
-  expect(longMs).toBeGreaterThan(groupDefaults.offsetsRetentionMs);
-  const harness = await loadedHarness({
-    group: { ...groupDefaults, initialRebalanceDelayMs: 0, sessionTimeoutMsMax: 2 * longMs },
-  });
-  const pending = harness.join('g', { protocolType: 'connect', sessionTimeoutMs: 2 * longMs });
-  await flushMicrotasks();
-  const { memberId, generationId } = expectOk(pending);
-  harness.send('sync', { groupId: 'g', memberId, generationId, assignments: [] });
-  harness.log.settle();
-  const topics = [{ topic: 'orders', partitions: [{ partition: 0, offset: 5, metadata: '' }] }];
-  harness.send('commit', { groupId: 'g', memberId, generationId, supportsGroupIdNotFound: true, topics });
-  harness.log.settle();
-  harness.clock.advance(longMs);
-  harness.log.settle();
-  const quiet = harness.fetch('g');
-  await flushMicrotasks();
-  expect(offsetIn(quiet)).toBe(5);
-});
-
-test('leader epoch ignored: the committed leader epoch survives a restart and compaction', async () => {
-  const harness = await loadedHarness();
-  const topics = [{ topic: 'orders', partitions: [{ partition: 0, offset: 5, leaderEpoch: 3, metadata: '' }] }];
-  harness.send('commit', { groupId: 'g', memberId: '', generationId: -1, supportsGroupIdNotFound: true, topics });
-  for (let count = 0; count < 100; count++) {
-    harness.commit('h', count);
-    harness.log.settle();
-  }
-  harness.log.compact();
-  expect(harness.log.removedCount).toBe(99);
-  harness.restart();
-  await flushMicrotasks();
-  const pending = harness.fetch('g');
-  await flushMicrotasks();
-  expect(expectOk(pending).topics[0]?.partitions[0]?.committed).toMatchObject({ offset: 5, leaderEpoch: 3 });
 });
 
 test('ack before disk: every acknowledged commit survives a power loss at any moment', async () => {

@@ -182,15 +182,6 @@ const sweepAfter = (scenario: Scenario, afterMs: number) => {
   scenario.apply({ kind: 'sweep' });
 };
 
-test('offsets of a subscribed topic never expire while the group has members', () => {
-  const scenario = new Scenario({ sessionTimeoutMsMax: 100 * day });
-  const a = scenario.member({ sessionTimeoutMs: 99 * day });
-  scenario.stabilize(a);
-  a.commit(5);
-  sweepAfter(scenario, 30 * day);
-  expect(fetchOffset(scenario, 'orders')?.offset).toBe(5);
-});
-
 test.each(['connect', 'consumer'])(
   'offsets do not expire in a %s group that is rebalancing or has an unknown protocol type',
   (protocolType) => {

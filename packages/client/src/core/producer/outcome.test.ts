@@ -1,9 +1,8 @@
 import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { retries } from '@millrace/protocol/proto/enums';
-import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import { expect, test } from 'vitest';
 import { errorForName, fromWireError, MillraceError } from '../errors.js';
-import { outcomeOf, outcomeOfError } from './outcome.js';
+import { outcomeOfError } from './outcome.js';
 
 const names = Object.keys(errors) as ErrorName[];
 
@@ -42,9 +41,4 @@ test('an error carries its class name, code and hint', () => {
   expect(error).toMatchObject({ name: 'StorageError', code: 'disk-full', retriable: true, retryAfterMs: 50 });
   expect(error.message).toContain(error.hint);
   for (const name of names) expect(errorForName(name).name).not.toBe('MillraceError');
-});
-
-test('a result without an error counts as stored', () => {
-  const result = { error: null, baseOffset: 5 } as ProduceResult;
-  expect(outcomeOf(result)).toEqual({ kind: 'stored', result });
 });

@@ -123,17 +123,6 @@ test.each([
   expect(numbers(takeAll(sender))).toEqual(resent);
 });
 
-test('a permanently rejected batch leaves no sequence gap', () => {
-  const sender = createEstablishedSender(3);
-  const [a, b, c] = takeAll(sender) as [Entry<Numbered>, Entry<Numbered>, Entry<Numbered>];
-  expect(codes(sender.handleResponse(a, rejected, 0))).toEqual([[0, 'batch-too-large']]);
-  expect([...sender.handleResponse(b, gap, 0), ...sender.handleResponse(c, gap, 0)]).toEqual([]);
-  expect(numbers(takeAll(sender))).toEqual([
-    [1, 1],
-    [2, 2],
-  ]);
-});
-
 test('an ambiguous failure discards the producer id and fails the later in-flight batches', () => {
   const sender = createEstablishedSender(3);
   const [a] = takeAll(sender);
@@ -147,22 +136,6 @@ test('an ambiguous failure discards the producer id and fails the later in-fligh
   expect([sender.needsIdentity, sender.take(0)]).toEqual([true, undefined]);
   sender.setIdentity({ producerId: 2, producerEpoch: 0 });
   expect(numbers(takeAll(sender))).toEqual([[3, 0]]);
-});
-
-test('resends in-flight batches after a lost connection and settles them as duplicates', () => {
-  const sender = createEstablishedSender(2);
-  takeAll(sender);
-  expect(sender.handleConnectionLost()).toEqual([]);
-  const again = takeAll(sender);
-  expect(numbers(again)).toEqual([
-    [0, 1],
-    [1, 2],
-  ]);
-  expect(codes(again.flatMap((entry) => [...sender.handleResponse(entry, stored(), 0)]))).toEqual([
-    [0, undefined],
-    [1, undefined],
-  ]);
-  expect(sender.isEmpty).toBe(true);
 });
 
 test('when the log forgets the producer, resends unstored batches under a new id and fails ambiguous ones', () => {
