@@ -29,6 +29,7 @@ export const kafkajs: ClientUnderTest = {
   },
 };
 
+/** It requires much newer API versions than kafkajs: Fetch v12, Metadata v9, CreateTopics v7 and FindCoordinator v4. */
 export const platformatic: ClientUnderTest = {
   open: (kafka) => openNodeClient('platformatic', kafka),
   // zstd requires a newer Node version.
@@ -42,6 +43,7 @@ export const platformatic: ClientUnderTest = {
   },
 };
 
+/** It bundles the latest librdkafka, whereas kcat uses the distribution's version. */
 export const confluentKafka: ClientUnderTest = {
   open: (kafka) => openPythonClient('confluent', kafka),
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
@@ -77,6 +79,7 @@ export const kafkaPython: ClientUnderTest = {
   },
 };
 
+/** It uses the highest version of each API that both it and the broker support. */
 export const franzGo: ClientUnderTest = {
   open: (kafka) => openGoClient('franz', kafka),
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
@@ -99,6 +102,7 @@ export const sarama: ClientUnderTest = {
   },
 };
 
+/** It uses old API versions where it can: JoinGroup v2 and SyncGroup v0. */
 export const kafkaGo: ClientUnderTest = {
   open: (kafka) => openGoClient('kafkago', kafka),
   codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],

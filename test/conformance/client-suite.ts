@@ -7,8 +7,8 @@ import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { type Deployment, oneNode } from './deployments.js';
 import { createTopic as createTopicOn, headerOf, pushedRecords, waitingFetches, webSocketBatches } from './kafka-clients.js';
 
-// The conformance suite that every third-party client must pass, on one node and on three. Each client is wrapped in a driver
-// that implements the commands below.
+// The conformance suite that every third-party client must pass on three nodes. Java and kafkajs also run it on one node. Each
+// client is wrapped in a driver that implements the commands below.
 // `?` marks optional fields, and a client may ignore fields that it does not need.
 //
 // ```

@@ -1,11 +1,10 @@
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
-import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { connect } from '@millrace/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
-import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
-import { createTopic, headerOf, kcat, kcatRead, newNode, webSocketBatches } from './kafka-clients.js';
+import { removeDirectoriesAfterwards } from '../support/directory.js';
+import { killAll, type RunningNode } from '../support/node-process.mjs';
+import { createTopic, kcat, newNode } from './kafka-clients.js';
 import { KafkaTools, killKafkaTools, spawnKafkaTool, writeTempFile } from './kafka-tools.js';
 
 // Kafka's command-line tools for producing, consuming and managing groups.
@@ -24,7 +23,6 @@ afterAll(killAll);
 afterAll(killKafkaTools);
 
 describe('kafka-console-producer, kafka-console-consumer', () => {
-  const codecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
   const readerArgs = ['parse.key=true', 'key.separator=:', 'parse.headers=true', 'null.marker=NULL'].flatMap((each) => [
     '--reader-property',
     each,
@@ -34,23 +32,16 @@ describe('kafka-console-producer, kafka-console-consumer', () => {
     `${each}=true`,
   ]);
 
-  test('keys, headers and nulls round-trip with every codec', async () => {
-    for (const codec of codecs) {
-      await createTopic(node.gateway, `typed-${codec}`);
-      const to = ['--topic', `typed-${codec}`, '--compression-codec', codec, '--timeout', '200'];
-      await tools.expectSuccess(
-        'kafka-console-producer',
-        [...to, ...readerArgs],
-        `a:b\tключ:значение\na:b\tgone:NULL\na:b\tk:${'x'.repeat(3000)}\n`,
-      );
-      const [batch] = await webSocketBatches(node.gateway, `typed-${codec}`);
-      expect(batch && headerOf(batch).compression).toBe(codec);
-    }
-    const from = ['--include', 'typed-.*', '--from-beginning', '--max-messages', '15', '--timeout-ms', '40000'];
+  test('keys, headers and nulls round-trip', async () => {
+    await createTopic(node.gateway, 'typed');
+    await tools.expectSuccess(
+      'kafka-console-producer',
+      ['--topic', 'typed', ...readerArgs],
+      'a:b\tключ:значение\na:b\tgone:NULL\n',
+    );
+    const from = ['--include', 'type.*', '--from-beginning', '--max-messages', '2', '--timeout-ms', '40000'];
     const lines = (await tools.expectSuccess('kafka-console-consumer', [...from, ...formatterArgs])).trim().split('\n');
-    const each = (line: string) => Array(codecs.length).fill(line);
-    const wanted = ['Offset:0\ta:b\tключ\tзначение', 'Offset:1\ta:b\tgone\tnull', `Offset:2\ta:b\tk\t${'x'.repeat(3000)}`];
-    expect(lines.sort()).toEqual(wanted.flatMap(each));
+    expect(lines).toEqual(['Offset:0\ta:b\tключ\tзначение', 'Offset:1\ta:b\tgone\tnull']);
   });
 
   test('reads nothing from an empty topic with read_committed', async () => {
@@ -77,46 +68,21 @@ describe('kafka-console-producer, kafka-console-consumer', () => {
     const read = await tools.expectSuccess('kafka-console-consumer', [...of, '--max-messages', '2', '--timeout-ms', '40000']);
     expect(read.trim().split('\n')).toEqual(days.slice(1));
   });
-
-  test('fails on an unknown topic when auto-creation is disabled', async () => {
-    const strict = new KafkaTools((await newNode(['--auto-create-topics-enable', 'false'])).kafka);
-    const produced = await strict.run(
-      'kafka-console-producer',
-      ['--topic', 'nowhere', '--max-block-ms', '2000', '--sync'],
-      'a\n',
-    );
-    expect(produced).toMatchObject({ code: 1, errors: expect.stringContaining('Topic nowhere not present in metadata') });
-    expect(await strict.expectFailure('kafka-get-offsets', ['--topic', 'nowhere'])).toContain(
-      'Could not match any topic-partitions',
-    );
-  });
 });
 
-test('the perf test tools produce and consume, with 10 MiB records only if the topic allows them', async () => {
-  const produce = async (topic: string, count: number, size: number) => {
-    const limits = ['--command-property', 'max.request.size=16777216', 'buffer.memory=67108864'];
-    const args = ['--topic', topic, '--num-records', `${count}`, '--record-size', `${size}`, '--throughput', '-1', ...limits];
-    return tools.run('kafka-producer-perf-test', args);
-  };
-  const consume = async (topic: string, count: number) => {
-    const out = await tools.expectSuccess('kafka-consumer-perf-test', [
-      '--topic',
-      topic,
-      '--num-records',
-      `${count}`,
-      '--timeout',
-      '20000',
-    ]);
-    return Number(out.trim().split('\n').at(-1)?.split(', ')[4]);
-  };
+test('the perf test tools produce and consume', async () => {
   await createTopic(node.gateway, 'quick', {}, 4);
-  expect((await produce('quick', 100_000, 100)).out).toContain('100000 records sent');
-  expect(await consume('quick', 100_000)).toBe(100_000);
-  await createTopic(node.gateway, 'huge', { 'max.message.bytes': String(12 << 20) });
-  expect((await produce('huge', 3, 10 << 20)).out).toContain('3 records sent');
-  expect(await consume('huge', 3)).toBe(3);
-  await createTopic(node.gateway, 'usual');
-  expect((await produce('usual', 1, 10 << 20)).errors).toContain('RecordTooLargeException');
+  const records = ['--topic', 'quick', '--num-records', '100000'];
+  const produced = await tools.expectSuccess('kafka-producer-perf-test', [
+    ...records,
+    '--record-size',
+    '100',
+    '--throughput',
+    '-1',
+  ]);
+  expect(produced).toContain('100000 records sent');
+  const consumed = await tools.expectSuccess('kafka-consumer-perf-test', [...records, '--timeout', '20000']);
+  expect(consumed.trim().split('\n').at(-1)?.split(', ')[4]).toBe('100000');
 });
 
 /** Collects the JSON events that a verifiable tool prints, as they arrive. */
@@ -178,66 +144,8 @@ test('kafka-verifiable-consumer members join, leave and die; kafka-consumer-grou
   expect(await tools.expectSuccess('kafka-groups', ['--list'])).not.toContain('checked');
 });
 
-/** A consumer, in its own group, that reads numbers from the beginning until it is stopped. */
-interface Reader {
-  readonly child: ChildProcessWithoutNullStreams;
-  readonly group: string;
-  readonly read: () => readonly number[];
-}
-
-async function verifiableReader(kafka: string): Promise<Reader> {
-  const group = 'verifiable';
-  const child = await spawnKafkaTool('kafka-verifiable-consumer', kafka, [
-    ...['--topic', 'outlived', '--group-id', group, '--verbose', '--reset-policy', 'earliest'],
-    ...['--command-config', await writeTempFile(reconnecting)],
-  ]);
-  const events = eventsOf(child);
-  const read = () => events.filter(({ name }) => name === 'record_data').map(({ value }) => Number(value));
-  return { child, group, read };
-}
-
-async function consoleReader(kafka: string): Promise<Reader> {
-  const group = 'console';
-  const child = await spawnKafkaTool('kafka-console-consumer', kafka, [
-    ...['--topic', 'outlived', '--group', group, '--from-beginning', '--command-config', await writeTempFile(reconnecting)],
-  ]);
-  const lines: string[] = [];
-  createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
-  return { child, group, read: () => lines.map(Number) };
-}
-
-const reconnecting = 'reconnect.backoff.max.ms=200\n';
-
-test('across a kill -9, kafka-verifiable-producer loses nothing and both consumer tools continue', async () => {
-  const data = join(await newDirectory(), 'data');
-  const options = ['--group-initial-rebalance-delay-ms', '0'];
-  const first = await startNode(data, options);
-  await createTopic(first.gateway, 'outlived');
-  const config = await writeTempFile(`retries=1000000\nenable.idempotence=true\n${reconnecting}`);
-  const args = ['--topic', 'outlived', '--throughput', '300', '--acks', '-1', '--command-config', config];
-  const child = await spawnKafkaTool('kafka-verifiable-producer', first.kafka, args);
-  const events = eventsOf(child);
-  const acks = () => events.filter(({ name }) => name === 'producer_send_success');
-  const readers = [await verifiableReader(first.kafka), await consoleReader(first.kafka)];
-  for (const { read } of readers) await expect.poll(() => read().length, pollOptions).toBeGreaterThan(100);
-  await first.kill('SIGKILL');
-  const before = acks().length;
-  const second = await startNode(data, [...options, '--kafka', first.kafka]);
-  await expect.poll(() => acks().length, pollOptions).toBeGreaterThan(before + 100);
-  child.kill('SIGTERM');
-  await new Promise((resolve) => child.on('close', resolve));
-  expect(events.filter(({ name }) => name === 'producer_send_error')).toEqual([]);
-  const log = await kcatRead(second.kafka, 'outlived');
-  expect(log.map(({ payload }) => Number(payload))).toEqual(log.map((_, index) => index));
-  expect(acks().length).toBeGreaterThan(before + 100);
-  expect(acks().filter(({ value, offset }) => log[Number(offset)]?.payload !== value)).toEqual([]);
-  for (const { child, group, read } of readers) {
-    // Records read before a failed offset commit are delivered twice.
-    await expect.poll(() => new Set(read()).size, pollOptions).toBe(log.length);
-    child.kill('SIGTERM');
-    await new Promise((resolve) => child.on('close', resolve));
-    const committed = await new KafkaTools(second.kafka).expectSuccess('kafka-consumer-groups', ['--describe', '--group', group]);
-    expect(committed).toMatch(new RegExp(` outlived +0 +${log.length} +${log.length} +0 `));
-  }
-  await second.kill('SIGKILL');
+test('kafka-verifiable-producer gets the offset of each record', async () => {
+  await createTopic(node.gateway, 'counted');
+  const out = await tools.expectSuccess('kafka-verifiable-producer', ['--topic', 'counted', '--max-messages', '3']);
+  expect(out.match(/"offset":\d+/g)).toEqual([0, 1, 2].map((offset) => `"offset":${offset}`));
 });

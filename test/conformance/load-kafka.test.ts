@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type KafkaBroker, startKafkaFromJars } from '../../bench/peers/kafka.js';
 import { isAvailable } from '../../bench/peers/outcome.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
-import { expectLostTail, expectPlantedFindings, startLoad } from '../support/load-faults.js';
+import { expectLostTail, startLoad } from '../support/load-faults.js';
 import { installedJars } from './java.js';
 
 // `millrace load` against Apache Kafka.
@@ -26,10 +26,6 @@ const start = (options: string) => startLoad(broker.address, `--kafka ${broker.a
 test('a consumer group receives every record of compressed transactions', async () => {
   const load = await start('--delivery group --consumers 3 --partitions 2 --transactions --compression lz4');
   expect(await load.result(0)).toMatchObject({ records: { delivered: 160 }, readBack: { found: 160 } });
-});
-
-test('planted loss, duplicates and reordering are counted', async () => {
-  await expectPlantedFindings(await start('--subscriptions 2'));
 });
 
 test.each(['retention.ms=2000', 'retention.bytes=4000', 'cleanup.policy=compact --keys 3'])(

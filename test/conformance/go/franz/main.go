@@ -38,8 +38,6 @@ func main() {
 		"produce":       produce,
 		"read":          read,
 		"offsets":       offsets,
-		"epoch":         epoch,
-		"endOfEpoch":    endOfEpoch,
 		"nodes":         nodes,
 		"topics":        topics,
 		"createTopic":   createTopic,
@@ -158,24 +156,6 @@ func endsOf(args lines.Args) (lines.Offsets, error) {
 	}
 	err := errors.Join(startErr, endErr, timeErr, starts.Error(), ends.Error(), times.Error())
 	return lines.Offsets{Beginning: first.Offset, End: end.Offset, Found: found.Offset}, err
-}
-
-// epoch returns the leader epoch of the first partition.
-func epoch(args lines.Args) (any, error) {
-	listed, err := topicsNow(args.Topic)
-	return listed[args.Topic].Partitions[0].LeaderEpoch, err
-}
-
-// endOfEpoch returns the end offset of a leader epoch, which is passed in Time.
-func endOfEpoch(args lines.Args) (any, error) {
-	var request kadm.OffsetForLeaderEpochRequest
-	request.Add(args.Topic, args.Partition, int32(args.Time))
-	response, err := admin.OffsetForLeaderEpoch(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	end := response[args.Topic][args.Partition]
-	return []int64{int64(end.LeaderEpoch), end.EndOffset}, end.Err
 }
 
 func nodes(lines.Args) (any, error) {

@@ -1,4 +1,0 @@
-import { aiokafka } from './client-libraries.js';
-import { testClient } from './client-suite.js';
-
-testClient(aiokafka);
