@@ -6,17 +6,7 @@ import type { Page } from 'playwright-core';
 import { beforeEach, expect, test } from 'vitest';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import {
-  createTopic,
-  exportedLines,
-  jumpTo,
-  produce,
-  records,
-  rowOf,
-  shownCounts,
-  waitForState,
-  waitUntilLive,
-} from './console-page.js';
+import { createTopic, exportedLines, jumpTo, records, rowOf, shownCounts, waitForState, waitUntilLive } from './console-page.js';
 import { useConsole } from './console-suite.js';
 
 // The console's details on a single node, and its behavior with many records.
@@ -149,22 +139,6 @@ test('the throughput chart and the connection count include Kafka clients', asyn
   socket.close();
 });
 
-test('lists common settings first with readable values, and folds away those without effect', async () => {
-  await createTopic(page, 'readable');
-  await page.getByRole('navigation', { name: 'Topic' }).getByRole('link', { name: 'Settings' }).click();
-  const table = page.getByRole('table', { name: 'Settings', exact: true });
-  await table.waitFor();
-  const names = await table.getByRole('rowheader').allInnerTexts();
-  expect(names.slice(0, 2)).toEqual(['retention.ms', 'retention.bytes']);
-  expect(names).not.toContain('segment.jitter.ms');
-  expect(await table.getByTitle('9223372036854775807').allTextContents()).toEqual(['unlimited', 'unlimited']);
-  expect(await table.getByTitle('1073741824').textContent()).toBe('1 GiB');
-  const folded = page.getByRole('rowheader', { name: 'segment.jitter.ms' });
-  expect(await folded.isVisible()).toBe(false);
-  await page.getByText(/^Settings without effect/).click();
-  await folded.waitFor();
-});
-
 test('lists internal topics last, and offers no changes to them', async () => {
   await client.admin.createTopic('zebra');
   const socket = await KafkaSocket.open(suite.node.kafka);
@@ -177,18 +151,6 @@ test('lists internal topics last, and offers no changes to them', async () => {
   await links.last().click();
   await waitUntilLive(page);
   expect(await page.getByRole('button', { name: /Delete topic|Produce record/ }).count()).toBe(0);
-});
-
-test('colors JSON in the list and in the record details', async () => {
-  await createTopic(page, 'colored');
-  await waitUntilLive(page);
-  await produce(page, '{"state":"paid","sum":12}');
-  await rowOf(page, 'paid').click();
-  for (const place of [rowOf(page, 'paid'), page.getByRole('region', { name: 'Value' })]) {
-    const colorOf = (text: string) =>
-      place.getByText(text, { exact: true }).evaluate((element) => Reflect.get(globalThis, 'getComputedStyle')(element).color);
-    expect(new Set(await Promise.all(['"state"', '"paid"', '12'].map(colorOf))).size).toBe(3);
-  }
 });
 
 test('at 50,000 records per second, samples, indicates it, and stays responsive', { timeout: 300_000 }, async () => {

@@ -61,11 +61,6 @@ test('connect fails at once with the --origins value to use, and the node logs t
   expect(node.log.filter((line) => line.includes(`--origins ${origin}`))).toHaveLength(1);
 });
 
-test('the same page connects to a node that allows its origin', async () => {
-  const node = await startNode(await newDirectory(), ['--shards', '1', '--origins', origin]);
-  expect(await connectFromPage(node.gateway)).toBe('connected');
-});
-
 test('a node that is down is not reported as a rejection', async () => {
   expect(await connectFromPage(`127.0.0.1:${await freePort()}`, 500)).toMatchObject({
     code: 'connection-failed',

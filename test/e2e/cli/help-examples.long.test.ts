@@ -83,9 +83,9 @@ const withoutNode = [
   'log verify',
 ];
 /**
- * Commands tested elsewhere. `start` does not exit, and readme.test.ts runs it. `tune` measures for half a minute, so it has its
- * own test below. security.long.test.ts runs the commands that need a secured node, and reassignment.long.test.ts the one that
- * needs several nodes. load.long.test.ts runs the `load` commands, and qualify.long.test.ts runs `qualify`.
+ * Commands tested elsewhere. `start` does not exit, and readme.test.ts runs it. `tune` measures for half a minute, and
+ * shell.long.test.ts runs it. security.long.test.ts runs the commands that need a secured node, and reassignment.long.test.ts
+ * the one that needs several nodes. load.long.test.ts runs the `load` commands, and qualify.long.test.ts runs `qualify`.
  */
 const elsewhere = [
   'start',
@@ -138,10 +138,4 @@ test('the example in every --help runs successfully', { timeout: 300_000 }, asyn
   for (const commandName of withNode) await runHelpExample(commandName, directory);
   expect(await node.kill('SIGTERM')).toBe(0);
   for (const commandName of withoutNode) await runHelpExample(commandName, directory);
-});
-
-test('the example in tune --help runs successfully', { timeout: 120_000 }, async () => {
-  const directory = await newDirectory();
-  installCommandWrapper(join(directory, 'bin'), await freePort());
-  await runHelpExample('tune', directory);
 });

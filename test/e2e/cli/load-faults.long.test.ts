@@ -67,6 +67,9 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     await expectPlantedFindings(await start('--subscriptions 2'));
   });
 
+  // Retention is judged alike for both protocols. test/conformance/load-kafka.test.ts has it over Kafka's.
+  if (protocol === 'kafka') return;
+
   test.each([
     'retention.bytes=1000000000 --duration 4',
     'cleanup.policy=compact,delete --keys 1000 --duration 4',
@@ -91,16 +94,15 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     },
   );
 
-  if (protocol === 'websocket')
-    test('replies that are deleted after their delivery are lost', async () => {
-      const load = await start('--delivery request --partitions 2');
-      await load.grow();
-      await load.paused(() => load.deleteBelow(5, `${load.topic}.replies`));
-      expect(await load.result(7)).toMatchObject({
-        findings: { lost: 5 },
-        examples: [expect.stringContaining('of the replies')],
-      });
+  test('replies that are deleted after their delivery are lost', async () => {
+    const load = await start('--delivery request --partitions 2');
+    await load.grow();
+    await load.paused(() => load.deleteBelow(5, `${load.topic}.replies`));
+    expect(await load.result(7)).toMatchObject({
+      findings: { lost: 5 },
+      examples: [expect.stringContaining('of the replies')],
     });
+  });
 });
 
 test('the result says so if its topics have fewer replicas because a node is down', async () => {

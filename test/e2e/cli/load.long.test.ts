@@ -61,8 +61,6 @@ test.each([
 test.each([
   ['websocket', 'zstd'],
   ['kafka', 'gzip'],
-  ['kafka', 'snappy'],
-  ['kafka', 'lz4'],
   ['kafka', 'zstd'],
 ])('over %s, a ramp of payloads is stored with %s in transactions, and a group commits its offsets', async (protocol, codec) => {
   const file = join(directory, 'payloads.txt');

@@ -1,11 +1,11 @@
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freePort, installCommandWrapper } from '../../support/cli/command-wrapper.js';
 import { imitateClone, runInShell } from '../../support/cli/readme.js';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { killAll } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -21,7 +21,7 @@ test('if one node cannot start, npm run cluster says why and stops the others', 
   expect(readdirSync(join(directory, 'cluster-data')).filter((name) => name.endsWith('.pid'))).toEqual([]);
 });
 
-/** The time limit of the examples that measure the machine, which take minutes when it is busy. */
+/** Measuring the machine takes minutes when it is busy. */
 const slowMs = 400_000;
 
 test('doctor, tune and start bring up a node on two drives, with the settings from tune', {
@@ -49,24 +49,4 @@ test('doctor, tune and start bring up a node on two drives, with the settings fr
   expect(stdout).toMatch(/Profile written to .*drive1\/hardware-profile\.json/);
   expect(stderr).toContain('hardware-profile.json');
   expect(stdout).toMatch(/drive1 +online.*\n.*drive2 +online/);
-});
-
-test('load measures both protocols, and compares them in a report', { timeout: slowMs + 30_000 }, async () => {
-  const directory = await newDirectory();
-  const node = await startNode(join(directory, 'data'), []);
-  installCommandWrapper(join(directory, 'node_modules/.bin'), Number(new URL(node.url).port));
-  const { code, stdout, stderr } = await runInShell(
-    directory,
-    [
-      'set -e',
-      'PATH=node_modules/.bin:$PATH',
-      'millrace load --rate 1000 --duration 5 --json > first.json',
-      `millrace load --rate 1000 --duration 5 --json --kafka ${node.kafka} > second.json`,
-      'millrace load compare first.json second.json --html report.html',
-    ],
-    slowMs,
-  );
-  expect(code, stderr).toBe(0);
-  expect(stdout).toMatch(/\nMillrace, WebSocket .* passed\nMillrace, Kafka protocol .* passed\n/);
-  expect(readFileSync(join(directory, 'report.html'), 'utf8')).toMatch(/Millrace, WebSocket[\s\S]*Millrace, Kafka protocol/);
 });

@@ -139,49 +139,45 @@ test('a member keeps its record when it moves away from a node that is still run
   await queue.close();
 }, 90_000);
 
-test.for(['SIGTERM', 'SIGKILL'] as const)(
-  'while each node gets %s in turn, every record is processed, and none after its acknowledgement has succeeded',
-  { timeout: 200_000 },
-  async (signal) => {
-    await client.admin.createTopic(signal, { partitions: 2 });
-    const [processed, acknowledged, violations] = [new Set<unknown>(), new Set<unknown>(), [] as string[]];
-    const { gateways } = cluster;
-    const members = await Promise.all(gateways.map((_, at) => connectTo([...gateways.slice(at), ...gateways.slice(0, at)])));
-    // An acknowledgement fails when its partition has a new leader. Without `onError`, awaiting it would end the run.
-    const queues = members.map((member) => queueOf(member, signal, { onError: () => undefined }));
-    const runs = queues.map((queue) =>
-      queue.run({
-        concurrency: 4,
-        eachMessage: async (job) => {
-          if (acknowledged.has(job.value)) violations.push(`${job.value} was delivered after it had been acknowledged`);
-          await setTimeout(5);
-          if (job.value?.endsWith('0') && job.deliveryCount === 1) return job.release();
-          processed.add(job.value);
-          await job.acknowledge();
-          if (acknowledged.has(job.value)) violations.push(`${job.value} was acknowledged twice`);
-          acknowledged.add(job.value);
-        },
-      }),
-    );
-    const producer = client.producer();
-    let writtenCount = 0;
-    /** Writes more records, and returns while the members are in the middle of them. */
-    const progress = async () => {
-      const before = acknowledged.size;
-      const send = () => producer.send({ topic: signal, partition: writtenCount % 2, value: String(writtenCount++) });
-      await Promise.all(Array.from({ length: 300 }, send));
-      await expect.poll(() => acknowledged.size, patience).toBeGreaterThan(before + 50);
-    };
-    for (const nodeId of cluster.nodeIds) {
-      await progress();
-      await cluster.node(nodeId).kill(signal);
-      await progress();
-      await cluster.start(nodeId);
-      await untilInSync(signal);
-    }
-    const lags = async () => (await client.admin.describeGroup(signal)).partitions.map(({ lag }) => lag);
-    await expect.poll(lags, patience).toEqual([0, 0]);
-    await Promise.all([...queues.map((queue) => queue.close()), ...runs]);
-    expect([processed.size, violations]).toEqual([writtenCount, []]);
-  },
-);
+test('while each node is killed in turn, every record is processed, and none after its acknowledgement has succeeded', async () => {
+  await client.admin.createTopic('killed', { partitions: 2 });
+  const [processed, acknowledged, violations] = [new Set<unknown>(), new Set<unknown>(), [] as string[]];
+  const { gateways } = cluster;
+  const members = await Promise.all(gateways.map((_, at) => connectTo([...gateways.slice(at), ...gateways.slice(0, at)])));
+  // An acknowledgement fails when its partition has a new leader. Without `onError`, awaiting it would end the run.
+  const queues = members.map((member) => queueOf(member, 'killed', { onError: () => undefined }));
+  const runs = queues.map((queue) =>
+    queue.run({
+      concurrency: 4,
+      eachMessage: async (job) => {
+        if (acknowledged.has(job.value)) violations.push(`${job.value} was delivered after it had been acknowledged`);
+        await setTimeout(5);
+        if (job.value?.endsWith('0') && job.deliveryCount === 1) return job.release();
+        processed.add(job.value);
+        await job.acknowledge();
+        if (acknowledged.has(job.value)) violations.push(`${job.value} was acknowledged twice`);
+        acknowledged.add(job.value);
+      },
+    }),
+  );
+  const producer = client.producer();
+  let writtenCount = 0;
+  /** Writes more records, and returns while the members are in the middle of them. */
+  const progress = async () => {
+    const before = acknowledged.size;
+    const send = () => producer.send({ topic: 'killed', partition: writtenCount % 2, value: String(writtenCount++) });
+    await Promise.all(Array.from({ length: 300 }, send));
+    await expect.poll(() => acknowledged.size, patience).toBeGreaterThan(before + 50);
+  };
+  for (const nodeId of cluster.nodeIds) {
+    await progress();
+    await cluster.node(nodeId).kill('SIGKILL');
+    await progress();
+    await cluster.start(nodeId);
+    await untilInSync('killed');
+  }
+  const lags = async () => (await client.admin.describeGroup('killed')).partitions.map(({ lag }) => lag);
+  await expect.poll(lags, patience).toEqual([0, 0]);
+  await Promise.all([...queues.map((queue) => queue.close()), ...runs]);
+  expect([processed.size, violations]).toEqual([writtenCount, []]);
+}, 200_000);

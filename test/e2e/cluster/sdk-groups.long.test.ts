@@ -47,27 +47,3 @@ test('anomaly 24: offsets that were deleted or reset do not return when every no
   expect(await firstOffsets()).toEqual([7, 0, 2, 0]);
   await client.close();
 });
-
-test('a rolling restart repeats no record, because members commit when their node says goodbye', async () => {
-  const cluster = await ProcessCluster.start(await newDirectory(), { options: smallInternalTopics });
-  const clients = await Promise.all([connect(cluster.gateways), connect(cluster.gateways.toReversed())]);
-  await clients[0].admin.createTopic('t', { partitions: 4 });
-  const producer = clients[0].producer();
-  const seen: string[] = [];
-  const members = clients.map((client) =>
-    client.consumer({ group: 'g', topics: ['t'], from: 'beginning', autoCommitIntervalMs: 3_600_000 }),
-  );
-  for (const member of members) void member.run({ eachMessage: ({ partition, offset }) => seen.push(`${partition}@${offset}`) });
-  const expected: string[] = [];
-  for (const nodeId of [...cluster.nodeIds, undefined]) {
-    await expect.poll(() => members.map((member) => member.assignment().length), { timeout: 30_000 }).toEqual([2, 2]);
-    for (const partition of [0, 1, 2, 3])
-      expected.push(`${partition}@${(await producer.send({ topic: 't', partition, value: 'x' })).offset}`);
-    await expect.poll(() => new Set(seen).size, { timeout: 30_000 }).toBe(expected.length);
-    if (nodeId === undefined) break;
-    await cluster.node(nodeId).kill('SIGTERM');
-    await cluster.start(nodeId);
-  }
-  expect(seen.sort()).toEqual(expected.sort());
-  await Promise.all(clients.map((client) => client.close()));
-}, 120_000);

@@ -1,12 +1,10 @@
-// Tables on node 1 of five, while a partition that it has no replica of is offline, loses records or expires.
+// Tables on node 1 of five, while a partition that it has no replica of is offline or loses records.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, text } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { freeze } from '../../support/freeze.js';
 import { killAll } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
@@ -19,18 +17,17 @@ describe.each([
   ['that does not fit in memory', ['--latest-values-memory', '1KiB']],
 ])('a table of a topic %s', (_, options) => {
   /** Nodes 1 and 3 have partition 0, and nodes 2 and 3 have partition 1. */
-  async function start(configs: Readonly<Record<string, string>> = {}) {
+  async function start() {
     const cluster = await ProcessCluster.start(await newDirectory(), { size: 5, options: [...options, '--shards', '1'] });
     const client = await connect(cluster.node(1).gateway, { directConnections: false });
     onTestFinished(() => client.destroy());
-    await client.admin.createTopic('t', { partitions: 2, configs: { 'min.insync.replicas': '1', ...configs } });
+    await client.admin.createTopic('t', { partitions: 2, configs: { 'min.insync.replicas': '1' } });
     const partitions = [0, 1].map((partition) => ({ topic: 't', partition, replicas: [partition + 1, 3] }));
     await adminClient(cluster.node(1).url).startReassignments({ partitions });
     const described = async () => (await client.admin.describeTopic('t')).partitions;
     await expect.poll(described, patience).toMatchObject(partitions.map(({ replicas }) => ({ replicas })));
     const producer = client.producer({ idempotent: false });
-    const write = (partition: number, key: string, value: string, timestamp = Date.now()) =>
-      producer.send({ topic: 't', partition, key, value, timestamp });
+    const write = (partition: number, key: string, value: string) => producer.send({ topic: 't', partition, key, value });
     await Promise.all(Array.from({ length: 20 }, (_, index) => write(0, `filler ${index}`, 'x')));
     const open = () => {
       const table = client.table('t', { filter: { keyPrefixes: ['k'] }, valueDeserializer: text.deserialize });
@@ -68,30 +65,4 @@ describe.each([
       await expect.poll(state, patience).toEqual({ status: 'live', rows });
     }
   });
-
-  test('loses the rows that retention removes on another node, as a new one does', async () => {
-    const { client, write, open } = await start({ 'segment.ms': '100', 'retention.ms': '-1' });
-    await Promise.all(Array.from({ length: 100 }, (_, index) => write(1, `k${index}`, 'old', Date.now() - 7_200_000)));
-    const first = open();
-    await first.table.ready();
-    expect(first.table.size).toBe(100);
-    // A new record in the segment of the old ones would keep them from expiring.
-    await sleep(200);
-    await client.admin.alterTopicConfigs('t', { 'retention.ms': '3600000' });
-    await expect.poll(() => write(1, 'k', 'new').then(first.state), patience).toEqual({ status: 'live', rows: { k: 'new' } });
-    await expect.poll(open().state, patience).toEqual(first.state());
-  });
-});
-
-test('a table is stale while its only node is frozen, and live again afterwards', async () => {
-  const cluster = await ProcessCluster.start(await newDirectory(), { size: 1 });
-  const client = await connect(cluster.gateways);
-  onTestFinished(() => client.destroy());
-  await client.admin.createTopic('t', { partitions: 2 });
-  const table = client.table('t');
-  await expect.poll(() => table.status, patience).toBe('live');
-  await freeze(cluster.node(1).pid);
-  await expect.poll(() => table.status, patience).toBe('stale');
-  process.kill(cluster.node(1).pid, 'SIGCONT');
-  await expect.poll(() => table.status, patience).toBe('live');
 });

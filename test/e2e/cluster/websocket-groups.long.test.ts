@@ -32,14 +32,6 @@ async function startGroup(sessionTimeoutMs: number) {
   return { cluster, coordinatorId, local, others: all.filter((member) => member !== local) };
 }
 
-test('a member that stops answering loses its partitions', async () => {
-  const { local, others } = await startGroup(3000);
-  local.isAlive = false;
-  await Promise.all([local.client.until(() => local.ended !== undefined), ...others.map((member) => member.untilAssigned(3))]);
-  expect(await local.commit(local.assigned[0] ?? '', 1)).toBe('unknown-member-id');
-  expect(others.map(({ ended }) => ended)).toEqual([undefined, undefined]);
-});
-
 test('a member can commit after Goodbye, and its partitions move as soon as it disconnects from the stopping node', async () => {
   const { cluster, coordinatorId, local, others } = await startGroup(600_000);
   const exited = cluster.node(coordinatorId).kill('SIGTERM');

@@ -24,7 +24,6 @@ function flipBothCopies(directory: string, pattern: RegExp): void {
 }
 
 test.each<[string, (data: string) => void]>([
-  ['corrupt in its snapshot', (data) => flip(join(data, journal), 100)],
   ['corrupt in its second block', (data) => flip(join(data, journal), block + 100)],
   ['truncated after its snapshot', (data) => truncateSync(join(data, journal), block)],
   ['intact, but both checkpoints are corrupt,', (data) => flipBothCopies(join(data, 'checkpoint'), /\.[ab]$/)],

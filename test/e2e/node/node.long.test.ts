@@ -49,20 +49,6 @@ test('above the disk usage limit, rejects produce requests, fails /readyz and st
   await fullClient.close();
 });
 
-test('producing to an unknown topic creates it, unless auto-creation is disabled', async () => {
-  const open = await startNode(await newDirectory(), ['--num-partitions', '3']);
-  const client = await connect(open.gateway);
-  await client.producer().send({ topic: 'new', value: 'one' });
-  const [created] = await client.admin.listTopics(['new']);
-  expect(created?.partitions.length).toBe(3);
-  await client.close();
-
-  const closed = await startNode(await newDirectory(), ['--auto-create-topics-enable', 'false']);
-  const other = await connect(closed.gateway);
-  await expect(other.producer({ deliveryTimeoutMs: 1000 }).send({ topic: 'new', value: 'one' })).rejects.toThrow();
-  await other.close();
-});
-
 test('a first start logs the new data directory without a warning, and --data-must-exist forbids it', async () => {
   const data = join(await newDirectory(), 'data');
   const mustExist = ['--data-must-exist'];

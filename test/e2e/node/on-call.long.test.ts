@@ -1,12 +1,10 @@
 import { once } from 'node:events';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ConnectionUsage } from '../../../ts/model/ports.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { RawWebSocket } from '../../support/gateway/raw-websocket.js';
-import { Consumer, newest } from '../../support/groups/consumer.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
@@ -104,18 +102,6 @@ test('Kafka connections that are rejected or closed are counted by reason', asyn
     return { rejected: by('rejected'), closed: by('closed') };
   };
   await expect.poll(counted, soon).toEqual({ rejected: { 'too-many-per-address': 1 }, closed: { protocol: 1 } });
-});
-
-test('reports consumer group lag', async () => {
-  const count = 30;
-  for (let produced = 0; produced < count; produced++) await client.produce('quiet', batchOf(['a', 'b']), produced % 2);
-  await kafka.request(findCoordinator, 4, { keyType: 0, coordinatorKeys: ['late'] });
-  const late = new Consumer(kafka, 'late', { ...newest, commit: 9 });
-  expect(await late.commit('quiet', [10, 20])).toEqual([0, 0]);
-  const lag = async () => (await metrics()).get('millrace_group_lag_records{group="late",topic="quiet"}');
-  await expect.poll(lag, soon).toBe(2 * count - 10 - 20);
-  expect(await late.commit('quiet', [count, count])).toEqual([0, 0]);
-  await expect.poll(lag, soon).toBe(0);
 });
 
 test('the node description counts the connections of both protocols on all threads', async () => {

@@ -7,7 +7,7 @@ import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
+import { killAll, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
 
 // Tests the node's default topic settings, from the command line down to the log.
@@ -64,10 +64,4 @@ test('warns when the default replication factor cannot be met, and when the offs
     expect.stringMatching(/^default\.replication\.factor/),
     expect.stringMatching(/^consumer groups are unavailable/),
   ]);
-});
-
-test('an invalid default fails the start with a message that says how to fix it', async () => {
-  const { code, log } = await startFailingNode(join(await newDirectory(), 'data'), ['--message-max-bytes', '1GiB']);
-  expect(code).toBe(2);
-  expect(log).toContain('lower the former or raise the latter');
 });

@@ -69,50 +69,6 @@ describe.for(['ext4', 'xfs'] as const)('on %s', { timeout: 300_000 }, (filesyste
     await load.finish();
   });
 
-  test('a drive that has failed is drained from the other nodes, without a restart', async () => {
-    const { disks, cluster, load, inSync, states } = await setUp(3);
-    disks[1].fail();
-    await expect.poll(states, patience).toEqual(['online', 'failed']);
-    await cluster.drain(3, disks[1].path);
-    await expect.poll(inSync, patience).toHaveLength(6);
-    expect(await cluster.summaryOf(3)).toEqual(['online 6', 'failed 0']);
-    await cluster.restart(3, () => disks[1].replace());
-    await expect.poll(() => readdirSync(`${disks[1].path}/topics`), patience).toEqual([]);
-    await load.progress();
-    await load.finish();
-  });
-
-  test.for([20, 80, 200])('a drive that fails %i ms into its drain is drained from the other nodes', async (failAfterMs) => {
-    const { disks, cluster, client, load, inSync } = await setUp(3);
-    await cluster.drain(3, disks[0].path);
-    await sleep(failAfterMs);
-    disks[0].fail();
-    await cluster.untilEmpty(3, disks[0].path);
-    await client.admin.createTopic('later');
-    await expect.poll(inSync, patience).toHaveLength(6);
-    await load.progress();
-    await load.finish();
-  });
-
-  test('nothing is written to the mount point of a drive that is not mounted, and its replicas return with it', async () => {
-    const { disks, cluster, load, partitionsOn, inSync, states } = await setUp(3);
-    const before = disks.map(partitionsOn);
-    // In its second start, the node has only a drive that has missed the first.
-    for (const [index, absent] of disks.entries()) {
-      await cluster.restart(3, async () => {
-        await disks[1 - index]?.replace();
-        await absent.unmount();
-      });
-      await expect.poll(inSync, patience).toEqual(before[1 - index]);
-      expect([await states(), readdirSync(absent.path)]).toEqual([['online', 'missing'], []]);
-      await load.progress();
-    }
-    await cluster.restart(3, () => disks[1].replace());
-    await expect.poll(inSync, patience).toHaveLength(6);
-    expect(disks.map(partitionsOn)).toEqual(before);
-    await load.finish();
-  });
-
   test.for([
     ['fills up', 'full', (disk: FaultyDisk) => disk.fill(4096), (disk: FaultyDisk) => disk.empty()],
     ['hangs', 'stalled', (disk: FaultyDisk) => disk.hang(), (disk: FaultyDisk) => disk.release()],
@@ -177,6 +133,53 @@ describe.for(['ext4', 'xfs'] as const)('on %s', { timeout: 300_000 }, (filesyste
       await Promise.all([load.finish(), ledger.verify()]);
     },
   );
+
+  // The tests above show on both filesystems that a failed, full or hung drive is recognized. The others need only one.
+  if (filesystem === 'xfs') return;
+
+  test('a drive that has failed is drained from the other nodes, without a restart', async () => {
+    const { disks, cluster, load, inSync, states } = await setUp(3);
+    disks[1].fail();
+    await expect.poll(states, patience).toEqual(['online', 'failed']);
+    await cluster.drain(3, disks[1].path);
+    await expect.poll(inSync, patience).toHaveLength(6);
+    expect(await cluster.summaryOf(3)).toEqual(['online 6', 'failed 0']);
+    await cluster.restart(3, () => disks[1].replace());
+    await expect.poll(() => readdirSync(`${disks[1].path}/topics`), patience).toEqual([]);
+    await load.progress();
+    await load.finish();
+  });
+
+  test.for([20, 80, 200])('a drive that fails %i ms into its drain is drained from the other nodes', async (failAfterMs) => {
+    const { disks, cluster, client, load, inSync } = await setUp(3);
+    await cluster.drain(3, disks[0].path);
+    await sleep(failAfterMs);
+    disks[0].fail();
+    await cluster.untilEmpty(3, disks[0].path);
+    await client.admin.createTopic('later');
+    await expect.poll(inSync, patience).toHaveLength(6);
+    await load.progress();
+    await load.finish();
+  });
+
+  test('nothing is written to the mount point of a drive that is not mounted, and its replicas return with it', async () => {
+    const { disks, cluster, load, partitionsOn, inSync, states } = await setUp(3);
+    const before = disks.map(partitionsOn);
+    // In its second start, the node has only a drive that has missed the first.
+    for (const [index, absent] of disks.entries()) {
+      await cluster.restart(3, async () => {
+        await disks[1 - index]?.replace();
+        await absent.unmount();
+      });
+      await expect.poll(inSync, patience).toEqual(before[1 - index]);
+      expect([await states(), readdirSync(absent.path)]).toEqual([['online', 'missing'], []]);
+      await load.progress();
+    }
+    await cluster.restart(3, () => disks[1].replace());
+    await expect.poll(inSync, patience).toHaveLength(6);
+    expect(disks.map(partitionsOn)).toEqual(before);
+    await load.finish();
+  });
 
   test.for([
     ['fails', (disk: FaultyDisk) => disk.fail()],

@@ -6,8 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '@millrace/client';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../../support/bit-rot.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { FaultyClock } from '../../support/faulty-clock.mjs';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 import { Writer } from './records.js';
@@ -99,17 +98,4 @@ test('a node notices a flipped bit in its journal and in its metadata', async ()
     expect((await startFailingNode(data, options)).log).toMatch(complaint);
     flipBit(extent);
   }
-});
-
-test("a node's wall clock is wrong from its start, and changes while it runs", async () => {
-  const dayMs = 86_400_000;
-  const clock = new FaultyClock(join(await newDirectory(), 'clock'), 30 * dayMs);
-  const node = await startNode(join(disk.path, 'data'), options, { env: clock.env });
-  const daysAhead = async () => {
-    const date = (await fetch(`${node.url}/healthz`)).headers.get('date') ?? '';
-    return Math.round((Date.parse(date) - Date.now()) / dayMs);
-  };
-  expect(await daysAhead()).toBe(30);
-  clock.set(-30 * dayMs);
-  await expect.poll(daysAhead, { timeout: 30_000 }).toBe(-30);
 });

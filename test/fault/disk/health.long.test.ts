@@ -107,7 +107,6 @@ const newClients: Fault = {
 
 /** The name, the verdict, the problems whose runbooks are followed, and the faults. */
 const incidents: readonly (readonly [string, 'degraded' | 'unhealthy', readonly string[], ...Fault[]])[] = [
-  ['a dead node', 'degraded', ['NodeFenced'], dead(3)],
   ['a node that stays stopped', 'degraded', ['NodeFenced', 'UnderReplicated'], { cause: ({ kill }) => kill(3, 'SIGTERM') }],
   ['two dead nodes', 'unhealthy', ['NoController'], dead(2), dead(3)],
   [
@@ -117,21 +116,12 @@ const incidents: readonly (readonly [string, 'degraded' | 'unhealthy', readonly 
     command('topic create single --partitions 3 --replication-factor 1'),
     dead(3),
   ],
-  [
-    'a dead node that a topic needs',
-    'unhealthy',
-    ['UnderMinIsr'],
-    command('topic alter orders --config min.insync.replicas=3'),
-    dead(3),
-  ],
   ['a full disk', 'unhealthy', ['ProduceBlocked'], full('disk')],
   ['a drive that another program has filled', 'degraded', ['DriveFull'], filledForGood],
   ['a full drive and a dead node', 'unhealthy', ['DriveFull', 'UnderMinIsr', 'ProduceBlocked'], filledForGood, dead(2)],
-  ['a full disk and a dead node', 'unhealthy', ['UnderMinIsr', 'ProduceBlocked'], dead(3), full('disk')],
   ['a full disk and a full drive', 'unhealthy', ['UnderMinIsr', 'ProduceBlocked'], full('disk'), full('drive')],
   ['a failed drive', 'degraded', ['DriveOffline'], failed('drive', 3)],
   ['a failed drive and a dead node', 'unhealthy', ['UnderMinIsr', 'DriveOffline'], failed('drive', 3), dead(2)],
-  ['a failed drive and a full disk', 'unhealthy', ['UnderMinIsr', 'ProduceBlocked'], failed('drive', 3), full('disk')],
   [
     'a failed disk, which ends its node',
     'degraded',

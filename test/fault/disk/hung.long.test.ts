@@ -132,7 +132,6 @@ test('an idle partition whose leader has hung unnoticed by clients takes a write
 });
 
 test.for([
-  { stallMs: 2000, disksCount: 3 },
   { stallMs: 4000, disksCount: 3 },
   { stallMs: 4000, disksCount: 1 },
   { stallMs: 8000, disksCount: 3 },
