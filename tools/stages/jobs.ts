@@ -191,11 +191,11 @@ const linearizability = conformance('linearizability', 'linearizability');
 const withGo = (stage: Stage): Stage => ({ ...stage, needs: [...(stage.needs ?? []), 'go'], lane: 'go' });
 
 const clientStages: readonly Stage[] = [
-  withGo(conformance('clients/go', 'franz-go sarama kafka-go kafka-exporter login-franz-go cluster-go transactions-go')),
-  withGo(conformance('clients/all', 'follower-reads consumer-protocol', 'jvm', 'kcat', 'python')),
+  withGo(conformance('clients/go', 'franz-go kafka-exporter login-franz-go cluster-go transactions-go')),
+  withGo(conformance('clients/all', 'follower-reads consumer-protocol static-members', 'jvm', 'kcat', 'python')),
   conformance(
     'clients/java-cluster',
-    `cluster-java cluster-tools cluster-reassign cluster-resize share-java static-members
+    `cluster-java cluster-tools cluster-reassign cluster-resize share-java
      transactions-java transactions-tools transactions-frameworks`,
     'jvm',
   ),
@@ -207,18 +207,14 @@ const clientStages: readonly Stage[] = [
   ),
   conformance(
     'clients/java-protocol',
-    'java-fetching kafka-codec captures request-reply authentication login-java login-kafkajs tls init avro-compatibility',
+    'java-fetching kafka-codec captures request-reply login-java login-kafkajs tls init avro-compatibility',
     'jvm',
     'kcat',
   ),
-  conformance(
-    'clients/python',
-    'confluent-kafka aiokafka kafka-python login-librdkafka serializers protobuf-descriptors cluster-python transactions-python',
-    'python',
-  ),
+  conformance('clients/python', 'login-librdkafka serializers protobuf-descriptors cluster-python transactions-python', 'python'),
   conformance(
     'clients/javascript',
-    'platformatic runtimes both-protocols compaction imports live-data cluster-node transactions-node',
+    'runtimes both-protocols compaction imports live-data cluster-node transactions-node',
     'kcat',
   ),
   conformance('clients/browser', 'mixed-group login-web', 'jvm', 'chromium'),

@@ -6,4 +6,4 @@ import { testWebMatrix } from './web-matrix.js';
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-testWebMatrix(['--shards', '1']);
+testWebMatrix(['--shards', '3']);
