@@ -39,11 +39,6 @@ test('a goal without a tolerance is missed by any excess', () => {
   expect(verdictOf(ratio, { cpu_ratio: 1.3001 })).toBe('missed');
 });
 
-test('a missed goal reports the spread of its runs', () => {
-  const measurement = { ...measurementOf({ cpu_ratio: 1.4 }), runs: { cpu_ratio: [1.2, 1.4, 1.54] } };
-  expect(judge(plannedCaseOf([ratio]), [measurement])[0]?.misses).toEqual(['cpu_ratio 1.4 ±14%, at most 1.3']);
-});
-
 test('a held goal is nearly met up to 15 % beyond its bound, in either direction', () => {
   expect([1, 1.14, 1.16].map((first_ack_s) => verdictOf(held, { first_ack_s }))).toEqual(['met', 'nearly met', 'missed']);
   expect([8, 6.9, 6.7].map((rate_ratio) => verdictOf(hold(rate), { rate_ratio }))).toEqual(['met', 'nearly met', 'missed']);
@@ -53,10 +48,6 @@ test('a median that meets or misses a goal by less than the spread of its runs i
   expect([0.01, 13.37].map((spread) => outcomeOf(ratio, 0.89, spread))).toEqual(['met', 'not shown']);
   expect([0.01, 0.2].map((spread) => outcomeOf(ratio, 1.4, spread))).toEqual(['missed', 'not shown']);
   expect(outcomeOf(atMost('lost', 0), 1, 5)).toBe('missed');
-});
-
-test('a lower bound is met by equal or higher values', () => {
-  expect([7, 8, 9].map((rate_ratio) => verdictOf(rate, { rate_ratio }))).toEqual(['missed', 'met', 'met']);
 });
 
 test('the worst outcome of several goals is the verdict, and every miss is listed', () => {

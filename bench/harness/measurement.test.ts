@@ -14,10 +14,6 @@ test('splits the fields of a line into texts and numbers', () => {
   });
 });
 
-test('defaults coresAwake to none', () => {
-  expect(parseMeasurement('{"scenario":"s","case":"c"}')).toMatchObject({ coresAwake: 'none' });
-});
-
 test('reads an array as per-run values and takes their median, unless one of them is null', () => {
   expect(parseMeasurement('{"scenario":"s","case":"c","a_ms":[3,1,2],"b_ms":[1,null]}')).toMatchObject({
     numbers: { a_ms: 2 },

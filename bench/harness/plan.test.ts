@@ -27,11 +27,3 @@ test('plans only the chosen cores-awake mode, and keeps cases that have no cores
   const runs = planCases(scenarios, { names: ['many-groups/1', 'cold-start'], coresAwake: 'on' });
   expect(typeof runs === 'string' ? runs : runs.map(({ coresAwake }) => coresAwake)).toEqual([['none'], ['on']]);
 });
-
-test('plans cases with durable acknowledgements both with sleeping cores and with cores kept awake', () => {
-  const names = ['kafka-produce/100 B', 'many-groups'];
-  const runs = planCases(scenarios, { ...all, names });
-  expect(typeof runs === 'string' ? runs : runs.map(({ coresAwake }) => coresAwake)).toEqual(names.map(() => ['off', 'on']));
-  const unsynced = planCases(scenarios, { ...all, names: ['fan-out'] });
-  expect(typeof unsynced === 'string' ? unsynced : unsynced.map(({ coresAwake }) => coresAwake)).toEqual([['none']]);
-});

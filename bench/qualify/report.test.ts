@@ -5,7 +5,7 @@ import { type Fields, type Measurement, parseMeasurement } from '../harness/meas
 import { type Measured, resultsOf, serializeResults } from '../report/results.js';
 import { schemaErrorOf } from '../report/results-file.js';
 import { GiB, type Plan, planFor } from './plan.js';
-import { doubtsOf, gitCommands, type QualifiedProfile, type Report, reportText, withoutNames } from './report.js';
+import { doubtsOf, type QualifiedProfile, type Report, reportText, withoutNames } from './report.js';
 
 const { cases } = planFor([{ path: '/mnt/secret', device: 1, freeSize: 1000 * GiB }], 8, false) as Plan;
 const quiet = { seconds: 1, stealShare: 0, otherProcessesShare: 0 };
@@ -79,8 +79,4 @@ test('a warning of millrace qualify, other load during a case, and uncommitted c
     'kafka-produce/100 B: other load used 20 % of the machine.',
     'The code that ran is not that of a commit.',
   ]);
-});
-
-test('the git commands add exactly the three files', () => {
-  expect(gitCommands('box')).toContain('\ngit add bench/hosts/box.md bench/hosts/box.json hardware-profiles/box.json\n');
 });

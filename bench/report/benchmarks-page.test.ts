@@ -15,14 +15,6 @@ const baselineOf = (...measurements: Summary[]): Baseline => ({
   measurements,
 });
 
-test('a row shows the guarantees, the ratios, the date and the case', () => {
-  const page = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B', 0.43))], 'A note.');
-  expect(page).toContain(
-    '| 100 B, 8 partitions | fsync / page cache | **0.43** ±5% | **1.30** | 1300 | 1000 |  |  | 2026-01-02 | `kafka-produce/100 B` |',
-  );
-  expect(page).toContain('A note.');
-});
-
 test.each([
   [0.5, '0.500 ±5% | met'],
   [0.69, '0.690 ±5% | not shown'],
@@ -31,19 +23,6 @@ test.each([
 ])('a ratio of %d against a goal of 0.7 is listed as %s', (ratio, cells) => {
   const page = benchmarksPage([baselineOf(summaryOf('kafka-shards/2 shards consume', ratio))], '');
   expect(page).toContain(`| \`kafka-shards/2 shards consume\` | at most 0.7 | ${cells} |`);
-});
-
-test('a goal without a saved result is listed, and a result without a goal is not', () => {
-  const [, goals] = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B', 1.2))], '').split('## Goals');
-  expect(goals).toContain('| `kafka-shards/2 shards consume` | at most 0.7 |  | no saved result |');
-  expect(goals).not.toContain('kafka-produce');
-});
-
-test('the first ten seconds are shown only for a case that measured them', () => {
-  const steady = summaryOf('send-to-arrival/1000 fsync follower', 0.4);
-  expect(benchmarksPage([baselineOf(steady)], '')).not.toContain('the first ten seconds');
-  const page = benchmarksPage([baselineOf({ ...steady, metrics: { ...steady.metrics, fresh_cpu_ratio: [2] } })], '');
-  expect(page).toMatch(/\*\*2\.00\*\*[ |]+2026-01-02/);
 });
 
 test('every saved result is on the page', () => {

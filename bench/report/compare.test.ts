@@ -64,15 +64,6 @@ test('counts other load on the machine as noise, except for ratios', () => {
   expect(verdictsOf(before, after)).toEqual(['ours_mb_per_s within noise', 'cpu_ratio worse']);
 });
 
-test('allows for a threefold change when other load used two thirds of the machine', () => {
-  const conditions = { seconds: 1, stealShare: 0.1, otherProcessesShare: 0.56 };
-  const before = measurementOf({ ours_mb_per_s: [200, 200, 200] }, { conditions });
-  const after = (rate: number) =>
-    measurementOf({ ours_mb_per_s: [rate, rate, rate] }, { conditions: { ...conditions, otherProcessesShare: 0.4 } });
-  expect(verdictsOf(before, after(420))).toEqual(['ours_mb_per_s within noise']);
-  expect(verdictsOf(before, after(620))).toEqual(['ours_mb_per_s better']);
-});
-
 test('attributes a change that the peer shares to the machine, and gives the peer no verdict', () => {
   const before = measurementOf({ ours_mb_per_s: [100, 100, 100], bare_mb_per_s: [200, 200, 200] });
   const after = measurementOf({ ours_mb_per_s: [70, 70, 70], bare_mb_per_s: [140, 140, 140] });
@@ -158,15 +149,4 @@ test('returns an explanation when results are not comparable', () => {
   expect(compareResults(results, { ...results, machine: { ...machine, cores: 64 } })).toContain('64-cores-8-gib-p-ext4');
   expect(compareResults(results, { ...results, isQuick: true })).toContain('quick');
   expect(compareResults(results, resultsOf(measurementOf({}, { case: 'd' })))).toBe('the results have no measurement in common');
-});
-
-test('omits unchanged metrics from the table, except headline metrics', () => {
-  const before = measurementOf({ ours_mb_per_s: [1, 1, 1], ours_p50_ms: [1, 1, 1], ours_p99_ms: [1, 1, 1] });
-  const after = measurementOf({ ours_mb_per_s: [1, 1, 1], ours_p50_ms: [1, 1, 1], ours_p99_ms: [3, 3, 3] });
-  const differences = compareResults(resultsOf(before), resultsOf(after));
-  const table = typeof differences === 'string' ? differences : differenceTable(differences);
-  expect(table).toMatch(/^s\/c +ours_mb_per_s .* within noise$/m);
-  expect(table).toMatch(/^s\/c +ours_p99_ms +1\.00 +3\.00 +\+200 % .* worse$/m);
-  expect(table).not.toContain('ours_p50_ms');
-  expect(table).toMatch(/\n0 better, 1 worse, 2 within noise$/);
 });

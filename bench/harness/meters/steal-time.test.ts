@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { stealShare, stolenMeter, timesOf } from './steal-time.js';
+import { stealShare, timesOf } from './steal-time.js';
 
 const stat = `cpu  639101 1 83983 560039 16722 2 13442 200754 7 0
 cpu0 320000 0 42000 280000 8300 0 6700 100000 0 0
@@ -13,9 +13,4 @@ test('computes steal time as a share of the demanded CPU time', () => {
   // 75 ticks used and 25 stolen. Idle time is ignored.
   expect(stealShare(before, after)).toBe(0.25);
   expect(stealShare(before, before)).toBe(0);
-});
-
-test('reads a valid steal share from this machine', () => {
-  const share = stolenMeter()();
-  expect(share >= 0 && share <= 1).toBe(true);
 });

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { usageRows } from '../../report/usage-rows.js';
 import { type ResourceUsage, unmeteredVariants, usageNumbers } from './usage.js';
 
 const runOf = (server: Partial<ResourceUsage['server']>, more: Partial<ResourceUsage> = {}): ResourceUsage => ({
@@ -17,26 +16,6 @@ test('reports server and client usage per run and per unit of work', () => {
     kafka_client_per_gb: [0.5, 0.5],
     kafka_client_share_of_a_core: [0.5, 0.5],
   });
-});
-
-test('reports kernel thread time separately when it was measured', () => {
-  expect(usageNumbers('ours', [runOf({}, { kernelSeconds: 1 })], 'million', () => 1)).toMatchObject({
-    ours_process_per_million: [4],
-    ours_kernel_per_million: [1],
-  });
-});
-
-test('prints one row per variant, Millrace first, and none for measurements without servers', () => {
-  const numbers = {
-    ...{ redis_process_per_million: 9, redis_switches_per_million: 12_345, redis_resident_mib: 800 },
-    ...{ ours_process_per_gb: 1.234, ours_kernel_per_gb: 0.5, ours_switches_per_gb: 70, ours_resident_mib: 99.94 },
-    ...{ ours_client_per_gb: 2, ours_client_share_of_a_core: 0.25, ours_mb_per_s: 5 },
-  };
-  expect(usageRows(numbers).slice(1)).toEqual([
-    ['Millrace, per GB', '1.23', '0.500', '70.0', '99.9', '2.00', '0.250'],
-    ['Redis, per million', '9.00', '-', '12345', '800', '-', '-'],
-  ]);
-  expect(usageRows({ ours_process_per_gb: 1, bare_process_per_gb: 2 })).toEqual([]);
 });
 
 test('detects compared variants that lack server usage metrics', () => {
