@@ -11,6 +11,7 @@ import { type BenchPaths, measureAll, percentOf } from './harness/measuring.js';
 import { help, type Options, parseOptions } from './harness/options.js';
 import { type PlannedCase, planCases } from './harness/plan.js';
 import { openScratch, removeScratch } from './harness/scratch.js';
+import { compareBuilds } from './report/builds.js';
 import { type Measured, resultsOf } from './report/results.js';
 import { writeResults } from './report/results-file.js';
 import { baselineOf, type ResultStore, subcommands } from './report/subcommands.js';
@@ -68,8 +69,7 @@ async function work(options: Options, directory: string): Promise<number> {
 
 /** Returns the cases to run, or an error message if there are none. */
 function selectCases(options: Options, directory: string): readonly PlannedCase[] | string {
-  const isComparison = options.against !== undefined || options.topicConfigs.length > 0;
-  const runs = planCases(isComparison ? buildComparison : scenarios, options);
+  const runs = planCases(options.against === undefined ? scenarios : buildComparison, options);
   const { budgetSeconds, isQuick } = options;
   if (typeof runs === 'string' || budgetSeconds === undefined) return runs;
   const baseline = baselineOf(describeMachine(root, directory, startSession()), store);
@@ -104,9 +104,11 @@ async function runAll(runs: readonly PlannedCase[], options: Options, directory:
   console.log(
     `\n${machine.cores} cores, ${machine.kernel}, ${type} on ${device}, load ${machine.loadBefore} to ${machine.loadAfter}, ${percentOf(machine.stealShare)} steal time`,
   );
-  console.log(`${tableOf(results.measurements)}\n`);
+  const comparison = compareBuilds(results);
+  console.log(`${comparison?.text ?? tableOf(results.measurements)}\n`);
   if (schemaError !== undefined) console.error(`the results do not match their schema: ${schemaError}`);
   else console.log(`results: ${file}`);
+  if (comparison !== undefined) return comparison.exitCode;
   const failed = rows.filter((row) => isFailure(row, options.failsOnMiss));
   console.log(`${rows.length} run, ${failed.length} failed`);
   return failed.length === 0 && rows.length > 0 && schemaError === undefined ? 0 : 1;

@@ -8,10 +8,11 @@ const outputTailSizeMax = 4096;
 
 const running = new Set<ChildProcess>();
 
-// Kill the remaining servers, so that a failed scenario leaves no processes behind.
-process.on('exit', () => {
-  for (const child of running) child.kill('SIGKILL');
-});
+/** Kills the remaining children. Their CPU time counts as other load on the machine, unless this process awaits their exits. */
+export const killAll = () => Promise.all([...running].map((child) => child.kill('SIGKILL') && once(child, 'exit')));
+
+// A failed scenario must leave no processes behind.
+process.on('exit', killAll);
 
 export function killAtExit(child: ChildProcess): void {
   running.add(child);

@@ -10,9 +10,13 @@ const program = fileURLToPath(import.meta.url);
 
 type Method = (...args: never[]) => Promise<unknown>;
 
-/** Starts an instance of a class that the module at `moduleUrl` exports. */
-export function startClientProcess<Client extends Record<keyof Client, Method>>(moduleUrl: string, { name }: new () => Client) {
-  const child = fork(program, [moduleUrl, name], { serialization: 'advanced', env: defaultEnvironment() });
+/** Starts an instance of a class that the module at `moduleUrl` exports. `execArgv` has the options of Node. */
+export function startClientProcess<Client extends Record<keyof Client, Method>>(
+  moduleUrl: string,
+  { name }: new () => Client,
+  execArgv = process.execArgv,
+) {
+  const child = fork(program, [moduleUrl, name], { serialization: 'advanced', env: defaultEnvironment(), execArgv });
   killAtExit(child);
   // Any error in a client ends its process, and must fail the scenario even if no call is waiting.
   child.on('exit', (code, signal) => {

@@ -1,7 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { join } from 'node:path';
 import type { Server } from './child-server.js';
 
 /** A node's ports on 127.0.0.1, which it keeps across restarts. Apache Kafka has no gateway. */
@@ -31,14 +30,6 @@ export async function planNodes(): Promise<readonly PlannedNode[]> {
     peerPort: base + 6 + nodeId,
   }));
 }
-
-/** Returns the data directories of a node. */
-export type DirectoriesOf = (nodeId: number) => readonly string[];
-
-/** Gives each node one data directory inside `parent`. */
-export const oneDirectoryIn =
-  (parent: string): DirectoriesOf =>
-  (nodeId) => [join(parent, `node-${nodeId}`)];
 
 /** Three nodes of Millrace or of Apache Kafka, with IDs from 1. */
 export class Cluster {

@@ -163,7 +163,7 @@ function startDisturbanceTracking(nativeProgram: string | undefined, isQuick: bo
 
 function commandOf(run: PlannedCase, directory: string, options: Options, { nativeProgram, cache, programOf }: BenchPaths) {
   const { program, name } = run.scenario;
-  const { isQuick, coresAwake, wantsSystemCalls, against, topicConfigs, host } = options;
+  const { isQuick, coresAwake, wantsSystemCalls, against, host } = options;
   const args = [
     programOf(`scenarios/${program}`),
     ...['--scenario', name, '--case', run.case, '--directory', directory, '--keep-cores-awake', coresAwake],
@@ -172,7 +172,6 @@ function commandOf(run: PlannedCase, directory: string, options: Options, { nati
     ...(wantsSystemCalls ? ['--count-syscalls'] : []),
     ...(against === undefined ? [] : ['--against', against]),
     ...(host === undefined ? [] : ['--host', JSON.stringify(host)]),
-    ...topicConfigs.flatMap((config) => ['--topic-config', config]),
   ];
   return { file: process.execPath, args };
 }

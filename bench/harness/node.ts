@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import * as sdk from '@millrace/client';
-import { cliMain } from '#paths';
+import { root } from '#paths';
 import { type Server, startServer } from './child-server.js';
-import { Cluster, type DirectoriesOf, oneDirectoryIn, planNodes } from './cluster.js';
+import { Cluster, planNodes } from './cluster.js';
 
 export interface MillraceNode extends Server {
   readonly port: number;
@@ -13,16 +13,17 @@ export interface MillraceNode extends Server {
 
 /** Starts the installed `millrace` command in a separate process. */
 export function startMillrace(data: string, ...options: string[]): Promise<MillraceNode> {
-  return startBuild(undefined, data, ...options);
+  return startBuild(root, data, ...options);
 }
 
-/** Like `startMillrace`, with the build of another checkout if one is given. */
-export async function startBuild(checkout: string | undefined, data: string, ...options: string[]): Promise<MillraceNode> {
-  const program = checkout === undefined ? cliMain : join(checkout, 'dist/cli/main.js');
+export const commandIn = (checkout: string) => join(checkout, 'dist/cli/main.js');
+
+/** Like `startMillrace`, with the build of any checkout. */
+export async function startBuild(checkout: string, data: string, ...options: string[]): Promise<MillraceNode> {
   const ports = ['--gateway', '--kafka'].flatMap((name) => (options.includes(name) ? [] : [name, '127.0.0.1:0']));
   const server = await startServer({
     file: process.execPath,
-    args: [program, 'start', '--data', data, ...ports, '--log-level', 'warn', ...options],
+    args: [commandIn(checkout), 'start', '--data', data, ...ports, '--log-level', 'warn', ...options],
     isReady: (line) => line.startsWith('{"ready":true'),
     // A node of a cluster is ready only once it has copied what it lacks.
     readySecondsMax: 300,
@@ -34,17 +35,17 @@ export async function startBuild(checkout: string | undefined, data: string, ...
 
 /** Starts three nodes with default settings, apart from `options`. */
 export function startMillraceCluster(directory: string, ...options: string[]): Promise<Cluster> {
-  return startMillraceClusterOn(oneDirectoryIn(directory), ...options);
+  return startBuildCluster(root, directory, ...options);
 }
 
-export async function startMillraceClusterOn(directoriesOf: DirectoriesOf, ...options: string[]): Promise<Cluster> {
+export async function startBuildCluster(checkout: string, directory: string, ...options: string[]): Promise<Cluster> {
   const nodes = await planNodes();
   const quorum = nodes.map(({ nodeId, peerPort }) => `${nodeId}@127.0.0.1:${peerPort}`).join(',');
   const launchers = nodes.map(({ nodeId, kafkaPort, gatewayPort, peerPort }) => {
     const ports = Object.entries({ kafka: kafkaPort, gateway: gatewayPort, peer: peerPort });
     const addresses = ports.flatMap(([name, port]) => [`--${name}`, `127.0.0.1:${port}`]);
     const membership = ['--node-id', String(nodeId), '--quorum', quorum];
-    return () => startMillrace(directoriesOf(nodeId).join(','), ...membership, ...addresses, ...options);
+    return () => startBuild(checkout, join(directory, `node-${nodeId}`), ...membership, ...addresses, ...options);
   });
   return Cluster.start(nodes, launchers);
 }

@@ -1,6 +1,8 @@
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import type { HostSetup } from './host-setup.js';
+import { commandIn } from './node.js';
 import type { CaseSelection } from './plan.js';
 
 export interface Options extends CaseSelection {
@@ -14,8 +16,6 @@ export interface Options extends CaseSelection {
   readonly budgetSeconds: number | undefined;
   /** Absolute path of another built checkout to compare this build with. */
   readonly against: string | undefined;
-  /** Topic configs of the form `KEY=VALUE` that only this build gets in a comparison. */
-  readonly topicConfigs: readonly string[];
   readonly wantsHelp: boolean;
   /** `npm run qualify` sets this. It has no command-line option. */
   readonly host?: HostSetup;
@@ -30,8 +30,8 @@ usage: npm run bench [-- OPTIONS]
 
   --scenario NAME[,NAME]    run only these scenarios, or single cases as SCENARIO/CASE
   --quick                   fewer and shorter runs: a smoke test whose numbers should not be quoted
-  --against DIR             run the "builds" scenario: compare this build with the build in another checkout
-  --topic-config KEY=VALUE  run the "builds" scenario: compare a topic that has this config with one that does not
+  --against DIR             compare this build with the build in another checkout, in about 15 minutes. Exit code 1 if
+                            a figure is over 15 % worse in both orders, or else 3 if one is missing or too noisy to tell
   --keep-cores-awake MODE   on, off or both (default): keep CPU cores out of idle states while measuring synced writes
   --directory DIR           where data files go; its filesystem is the one measured (default: next to the build)
   --json FILE               results file (default: bench/results/latest.json)
@@ -57,17 +57,16 @@ const modes = ['on', 'off', 'both'] as const;
 export function parseOptions(args: readonly string[]): Options | string {
   const parsed = parse(args);
   if (typeof parsed === 'string') return parsed;
-  const { directory, json, 'keep-cores-awake': mode, 'time-budget': minutes, 'topic-config': topicConfigs } = parsed;
+  const { directory, json, 'keep-cores-awake': mode, 'time-budget': minutes } = parsed;
   const coresAwake = modes.find((known) => known === mode);
   if (coresAwake === undefined) return `--keep-cores-awake must be one of ${modes.join(', ')}, not "${mode}"`;
   const budgetSeconds = minutes === undefined ? undefined : Number(minutes) * 60;
   if (budgetSeconds !== undefined && !(budgetSeconds > 0)) return '--time-budget must be a positive number of minutes';
-  const malformed = topicConfigs.find((config) => !/^[^=]+=/.test(config));
-  if (malformed !== undefined) return `--topic-config must have the form KEY=VALUE, not "${malformed}"`;
+  const against = parsed.against === undefined ? undefined : resolve(parsed.against);
+  if (against !== undefined && !existsSync(commandIn(against))) return `${against} has no build: run "npm run build" there`;
   return {
     names: parsed.scenario.flatMap((names) => names.split(',')),
-    ...{ coresAwake, directory, json, budgetSeconds, topicConfigs },
-    against: parsed.against === undefined ? undefined : resolve(parsed.against),
+    ...{ coresAwake, directory, json, budgetSeconds, against },
     isQuick: parsed.quick,
     failsOnMiss: parsed['fail-on-miss'],
     wantsSystemCalls: parsed['count-syscalls'],
@@ -83,7 +82,6 @@ function parse(args: readonly string[]) {
         scenario: { type: 'string', multiple: true, default: [] },
         quick: { type: 'boolean', default: false },
         against: { type: 'string' },
-        'topic-config': { type: 'string', multiple: true, default: [] },
         'keep-cores-awake': { type: 'string', default: 'both' },
         directory: { type: 'string' },
         json: { type: 'string' },

@@ -20,8 +20,9 @@ export interface ScenarioContext {
   readonly countsSystemCalls: boolean;
   /** The cores-awake modes in which to measure synced writes. */
   readonly coresAwake: readonly CoresAwake[];
-  /** When two builds are compared: the other checkout, and the topic configs that only this build gets. */
+  /** The other checkout, when two builds are compared. */
   readonly against: string | undefined;
+  /** The values of `--topic-config`, when `drive` is run by hand. */
   readonly topicConfigs: Readonly<Record<string, string>>;
   /** Present under `npm run qualify`, which fits the brokers to the host. */
   readonly host: HostSetup | undefined;

@@ -10,7 +10,6 @@ const variants: Readonly<Record<string, Variant>> = {
   ours: { label: 'Millrace' },
   buffered: { label: 'Millrace, not synced' },
   synced: { label: 'Millrace, synced' },
-  other: { label: 'the other build', isPeer: true },
   bare: { label: 'a bare node:http server', isPeer: true },
   kafka: { label: 'Apache Kafka', isPeer: true },
   kcat: { label: 'kcat and Apache Kafka', isPeer: true },

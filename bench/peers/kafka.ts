@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Server, startServer } from '../harness/child-server.js';
-import { Cluster, type DirectoriesOf, planNodes } from '../harness/cluster.js';
+import { Cluster, planNodes } from '../harness/cluster.js';
 import { jvmFlags } from '../load/kafka/java.js';
 import { fetchJars } from './jars.js';
 import { isAvailable, type Peer } from './outcome.js';
@@ -73,17 +73,14 @@ ${moreProperties}`;
  * Starts three combined brokers and controllers with `min.insync.replicas=2`. Timeouts keep their defaults. The first of a
  * node's `log.dirs` holds its metadata log.
  */
-export async function startKafkaCluster(
-  jars: string,
-  directory: string,
-  logDirsOf: DirectoriesOf = (nodeId) => [join(directory, `node-${nodeId}`, 'logs')],
-): Promise<Cluster> {
+export async function startKafkaCluster(jars: string, directory: string): Promise<Cluster> {
   const nodes = await planNodes();
   const voters = nodes.map(({ nodeId, peerPort }) => `${nodeId}@127.0.0.1:${peerPort}`).join(',');
   const launchers = nodes.map(({ nodeId, kafkaPort, peerPort }) => {
     const properties = `${propertiesOf(nodeId, kafkaPort, peerPort)}controller.quorum.voters=${voters}\nmin.insync.replicas=2\n`;
     const prepare = () => {
-      const args = format(jars, join(directory, `node-${nodeId}`), logDirsOf(nodeId), properties, ['--ignore-formatted']);
+      const home = join(directory, `node-${nodeId}`);
+      const args = format(jars, home, [join(home, 'logs')], properties, ['--ignore-formatted']);
       if (!isAvailable(args)) throw new Error(args.unavailable);
       return args.value;
     };

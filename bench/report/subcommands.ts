@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type Machine, profileOf } from '../harness/machine.js';
 import { type Baseline, updateBaseline } from './baseline.js';
+import { compareBuilds } from './builds.js';
 import { compareResults, differenceTable } from './compare.js';
 import { nameOf, type Results } from './results.js';
 import { readBaseline, readResults, writeBaseline } from './results-file.js';
@@ -58,7 +59,7 @@ function describe(results: Results | Baseline): string {
 function report(files: readonly string[], store: ResultStore): number {
   const results = readResults(files[0] ?? store.latest);
   if (typeof results === 'string') return failWith(results);
-  console.log(tableOf(results.measurements));
+  console.log(compareBuilds(results)?.text ?? tableOf(results.measurements));
   return 0;
 }
 

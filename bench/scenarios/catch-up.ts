@@ -8,9 +8,9 @@
 //
 // A reader with its own connection stands for a client on another machine. It runs at idle priority, so that its CPU time does
 // not delay the others. A case is `Kafka protocol`, `WebSocket` or `SDK`. `buffered` may follow for a quiet topic that is not
-// synced, or `proxied` for consumers on a second node. `--against` measures another built checkout instead of this one.
+// synced, or `proxied` for consumers on a second node.
 // ```
-// node dist/bench/scenarios/catch-up.js --directory DIR --case WebSocket [--against CHECKOUT] [--quick]
+// node dist/bench/scenarios/catch-up.js --directory DIR --case WebSocket [--quick]
 // ```
 import { execFileSync } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { planNodes } from '../harness/cluster.js';
 import { meter } from '../harness/meters/processes.js';
-import { createTopic, guarantees, startBuild } from '../harness/node.js';
+import { createTopic, guarantees, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf } from '../harness/scenario.js';
 import { interleave, percentile, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { syncFilesystem } from '../harness/sync-filesystem.js';
@@ -34,7 +34,7 @@ const seconds = 2;
 const peers = (await planNodes()).map(({ peerPort }) => `127.0.0.1:${peerPort}`);
 const dataOf = (nodeId: number) => join(context.directory, `node-${nodeId}`);
 const start = (nodeId: number, ...options: string[]) =>
-  startBuild(context.against, dataOf(nodeId), '--shards=1', `--node-id=${nodeId}`, `--peer=${peers[nodeId - 1]}`, ...options);
+  startMillrace(dataOf(nodeId), '--shards=1', `--node-id=${nodeId}`, `--peer=${peers[nodeId - 1]}`, ...options);
 
 /** Returns the segment files that hold the backlog. */
 async function writeBacklog(address: string): Promise<readonly string[]> {

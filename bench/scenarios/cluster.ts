@@ -12,7 +12,7 @@ import { measureProduceRate } from './cluster/produce.js';
 
 const measurements = new Map<string, ClusterCase>([
   ['produce 1 KiB', (clusters) => measureProduceRate(clusters, 1024)],
-  ['kill', (clusters) => measureKill(clusters, { partitions: 6, rounds: 20 })],
+  ['kill', measureKill],
 ]);
 
 const context = parseScenarioContext();

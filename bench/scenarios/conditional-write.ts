@@ -10,17 +10,9 @@ import { parseScenarioContext } from '../harness/scenario.js';
 import { settle } from './cluster/clusters.js';
 import { compare, type System } from './services/comparison.js';
 
-const context = parseScenarioContext();
-const cluster = await startMillraceCluster(context.directory);
-const address = `127.0.0.1:${ofNode(cluster.nodes, 1).gatewayPort}`;
-const client = await sdk.connect(address);
-for (const topic of ['ours', 'plain'])
-  await client.admin.createTopic(topic, { kind: 'state', partitions: 24, replicationFactor: 3 });
-await client.close();
-await settle(cluster);
-
-function systemOf(name: 'ours' | 'plain'): System {
-  const prepare: System['prepare'] = async (caseName, caller, other) => {
+/** The writes are conditional if the topic is `ours`. */
+export function writesTo(address: string, name: 'ours' | 'plain'): System['prepare'] {
+  return async (caseName, caller, other) => {
     for (const each of [caller, other])
       await each.call('connect', { system: 'ours', address, topic: name, directConnections: true });
     const run = async (seconds: number) => {
@@ -29,14 +21,29 @@ function systemOf(name: 'ours' | 'plain'): System {
     };
     return { run };
   };
-  return { name, pid: cluster.pid, prepare, end: async () => name === 'ours' && cluster.kill() };
 }
 
-await compare(context, {
-  scenario: 'conditional-write',
-  warmUpCase: '32 in flight',
-  cases: context.case.split(','),
-  labels: { ack: 'stable media, 3 of 3 replicas', peer: 'the same writes without a condition: stable media, 3 of 3 replicas' },
-  ours: systemOf('ours'),
-  peer: { value: systemOf('plain') },
-});
+if (import.meta.main) {
+  const context = parseScenarioContext();
+  const cluster = await startMillraceCluster(context.directory);
+  const address = `127.0.0.1:${ofNode(cluster.nodes, 1).gatewayPort}`;
+  const client = await sdk.connect(address);
+  for (const topic of ['ours', 'plain'])
+    await client.admin.createTopic(topic, { kind: 'state', partitions: 24, replicationFactor: 3 });
+  await client.close();
+  await settle(cluster);
+  const systemOf = (name: 'ours' | 'plain'): System => ({
+    name,
+    pid: cluster.pid,
+    prepare: writesTo(address, name),
+    end: async () => name === 'ours' && cluster.kill(),
+  });
+  await compare(context, {
+    scenario: 'conditional-write',
+    warmUpCase: '32 in flight',
+    cases: context.case.split(','),
+    labels: { ack: 'stable media, 3 of 3 replicas', peer: 'the same writes without a condition: stable media, 3 of 3 replicas' },
+    ours: systemOf('ours'),
+    peer: { value: systemOf('plain') },
+  });
+}

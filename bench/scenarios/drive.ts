@@ -1,13 +1,13 @@
 // Counts what a node writes to its drive, at a loop device that it has to itself. It needs root. The cases are in drive/.
 // ```
 // node dist/bench/scenarios/drive.js --directory DIR --cache target/peers --case "16 partitions 128 KiB,production zstd" \
-//   [--quick] [--checkout BUILT_CHECKOUT] [--filesystem ext4|xfs] [--mb-per-s 60] [--topic-config KEY=VALUE] [-- NODE_OPTIONS]
+//   [--quick] [--filesystem ext4|xfs] [--mb-per-s 60] [--topic-config KEY=VALUE] [-- NODE_OPTIONS]
 // ```
-// `--quick` makes one run of the usual size. `--checkout` measures the node of another checkout in place of this one.
+// `--quick` makes one run of the usual size.
 import { mkdtempSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { startBuild } from '../harness/node.js';
+import { startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement } from '../harness/scenario.js';
 import { removeScratch } from '../harness/scratch.js';
 import { kafkaJars } from '../peers/kafka.js';
@@ -20,8 +20,8 @@ import type { Setup } from './drive/setup.js';
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.on(signal, () => process.exit(128 + constants.signals[signal]));
 
-const context = parseScenarioContext({ checkout: '', filesystem: 'ext4', 'mb-per-s': '60' });
-const { checkout, filesystem, 'mb-per-s': megabytesPerSecond } = context.own;
+const context = parseScenarioContext({ filesystem: 'ext4', 'mb-per-s': '60' });
+const { filesystem, 'mb-per-s': megabytesPerSecond } = context.own;
 const cases = context.case.split(',');
 const jars = kafkaJars(context.cache);
 if (isAvailable(jars)) {
@@ -29,7 +29,7 @@ if (isAvailable(jars)) {
     context: { ...context, directory: mkdtempSync(join(context.directory, 'drive-')) },
     jars: jars.value,
     filesystem,
-    startNode: (data, ...options) => startBuild(checkout || undefined, data, ...options, ...context.nodeOptions),
+    startNode: (data, ...options) => startMillrace(data, ...options, ...context.nodeOptions),
   };
   const production = cases.filter((name) => name.startsWith('production '));
   const limited = cases.filter((name) => !production.includes(name));

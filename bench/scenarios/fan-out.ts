@@ -15,6 +15,7 @@ import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/p
 
 const recordSize = 100;
 const topic = 'fan-out';
+export const fanOutLimits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
 
 /** A server with its subscribers and its runs so far. */
 interface Variant {
@@ -33,8 +34,7 @@ const perMillion = (seconds: number, { delivered, drained }: LoadRun) =>
   delivered === 0 ? Number.NaN : (seconds / (delivered + drained)) * 1e6;
 
 async function startNode({ directory, native }: ScenarioContext, subscribers: number): Promise<Variant> {
-  const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
-  const node = await startMillrace(join(directory, 'data'), ...limits);
+  const node = await startMillrace(join(directory, 'data'), ...fanOutLimits);
   await createTopic(node, topic, 'buffered');
   const wire = millraceWire({ directory: join(directory, 'ours'), port: node.port, subscribers, topic, recordSize });
   const load = await LoadGenerator.start(native, wire.args);
@@ -70,33 +70,35 @@ function numbersOf({ name, runs }: Variant): Numbers {
   };
 }
 
-const context = parseScenarioContext();
-const [subscribers, rate] = [1000, 50];
-const ours = await startNode(context, subscribers);
-const optionalPeers: Peer<Variant>[] = [];
-for (const pubSubPeer of pubSubPeers) optionalPeers.push(await startPubSubPeer(context, subscribers, pubSubPeer));
-const variants = [ours, ...optionalPeers.filter(isAvailable).map(({ value }) => value)];
-for (const { load } of variants) await load.deliver(25, 2);
-await interleave(variants, runCountOf(context), async ({ pid, load, runs }) => {
-  runs.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
-});
-const nats = variants.find(({ name }) => name === 'nats');
-const all = variants.flatMap(({ runs }) => runs);
-const calls: Fields[] = [];
-for (const { name, pid, load } of variants)
-  calls.push(
-    await systemCallsOf(context, { variant: name, unit: 'delivery' }, pid, async () => (await load.deliver(rate, 2)).delivered),
-  );
-const copies = await ours.copies?.();
-printMeasurement(context.scenario, context.case, {
-  ack: guarantees.buffered,
-  peer: `${pubSubPeersDescription}: no log, at-most-once delivery`,
-  rate_per_s: rate,
-  runs: ours.runs.length,
-  ...Object.assign({}, ...variants.map(numbersOf), ...calls),
-  ...(nats && { nats_cpu_ratio: ratiosPerRun(ours.runs, nats.runs, server) }),
-  ...copies,
-  client_send_delay_ms: Math.max(...all.map(({ send_delay_ms }) => send_delay_ms)),
-  ...missingPeersOf(optionalPeers),
-});
-await Promise.all(variants.map((variant) => variant.end()));
+if (import.meta.main) {
+  const context = parseScenarioContext();
+  const [subscribers, rate] = [1000, 50];
+  const ours = await startNode(context, subscribers);
+  const optionalPeers: Peer<Variant>[] = [];
+  for (const pubSubPeer of pubSubPeers) optionalPeers.push(await startPubSubPeer(context, subscribers, pubSubPeer));
+  const variants = [ours, ...optionalPeers.filter(isAvailable).map(({ value }) => value)];
+  for (const { load } of variants) await load.deliver(25, 2);
+  await interleave(variants, runCountOf(context), async ({ pid, load, runs }) => {
+    runs.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
+  });
+  const nats = variants.find(({ name }) => name === 'nats');
+  const all = variants.flatMap(({ runs }) => runs);
+  const calls: Fields[] = [];
+  for (const { name, pid, load } of variants)
+    calls.push(
+      await systemCallsOf(context, { variant: name, unit: 'delivery' }, pid, async () => (await load.deliver(rate, 2)).delivered),
+    );
+  const copies = await ours.copies?.();
+  printMeasurement(context.scenario, context.case, {
+    ack: guarantees.buffered,
+    peer: `${pubSubPeersDescription}: no log, at-most-once delivery`,
+    rate_per_s: rate,
+    runs: ours.runs.length,
+    ...Object.assign({}, ...variants.map(numbersOf), ...calls),
+    ...(nats && { nats_cpu_ratio: ratiosPerRun(ours.runs, nats.runs, server) }),
+    ...copies,
+    client_send_delay_ms: Math.max(...all.map(({ send_delay_ms }) => send_delay_ms)),
+    ...missingPeersOf(optionalPeers),
+  });
+  await Promise.all(variants.map((variant) => variant.end()));
+}

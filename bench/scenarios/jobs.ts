@@ -9,12 +9,11 @@ import { join } from 'node:path';
 import { type Server, startServer } from '../harness/child-server.js';
 import { ofNode, planNodes } from '../harness/cluster.js';
 import { startMillrace } from '../harness/node.js';
-import { parseScenarioContext } from '../harness/scenario.js';
+import { parseScenarioContext, type ScenarioContext } from '../harness/scenario.js';
 import { condaProgram } from '../peers/conda.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
 import { compare, type System } from './services/comparison.js';
 
-const context = parseScenarioContext();
 const redis = {
   name: 'redis-server',
   version: '8.8.0',
@@ -22,7 +21,7 @@ const redis = {
   sha256: '5b3e688329464e616cb933e24486ddb267390a742d37a4a72be98ddf586f51a7',
 };
 
-function systemOf(name: 'ours' | 'bullmq', server: Server, address: string): System {
+export function jobsOn(name: 'ours' | 'bullmq', server: Server, address: string): System {
   const prepare: System['prepare'] = async (caseName, adder, worker) => {
     const inFlightCount = Number.parseInt(caseName, 10);
     await adder.call('openQueue', name, address);
@@ -39,7 +38,7 @@ function systemOf(name: 'ours' | 'bullmq', server: Server, address: string): Sys
   return { name, pid: server.pid, prepare, end: () => server.end() };
 }
 
-async function startPeer(): Promise<Peer<System>> {
+async function startPeer(context: ScenarioContext): Promise<Peer<System>> {
   const program = condaProgram(redis, join(context.cache, 'redis'));
   if (!isAvailable(program)) return program;
   const [directory, port] = [join(context.directory, 'redis'), ofNode(await planNodes(), 1).kafkaPort];
@@ -51,15 +50,18 @@ async function startPeer(): Promise<Peer<System>> {
     args,
     isReady: (line) => line.includes('Ready to accept connections'),
   });
-  return { value: systemOf('bullmq', server, `127.0.0.1:${port}`) };
+  return { value: jobsOn('bullmq', server, `127.0.0.1:${port}`) };
 }
 
-const node = await startMillrace(join(context.directory, 'ours'));
-await compare(context, {
-  scenario: 'jobs',
-  warmUpCase: '100 in flight',
-  cases: context.case.split(','),
-  labels: { ack: 'stable media', peer: `BullMQ on Redis ${redis.version}: appendfsync always` },
-  ours: systemOf('ours', node, node.address),
-  peer: await startPeer(),
-});
+if (import.meta.main) {
+  const context = parseScenarioContext();
+  const node = await startMillrace(join(context.directory, 'ours'));
+  await compare(context, {
+    scenario: 'jobs',
+    warmUpCase: '100 in flight',
+    cases: context.case.split(','),
+    labels: { ack: 'stable media', peer: `BullMQ on Redis ${redis.version}: appendfsync always` },
+    ours: jobsOn('ours', node, node.address),
+    peer: await startPeer(context),
+  });
+}

@@ -50,8 +50,10 @@ async function measure(jars: string) {
   const loadCost = async (over: typeof target) => {
     let spent: NodeJS.CpuUsage | undefined;
     const before = process.cpuUsage();
-    const { rate, records } = await measureLoad(over, threads, unthrottled, (phase) => {
-      if (phase === 'draining') spent ??= process.cpuUsage(before);
+    const { rate, records } = await measureLoad(over, threads, unthrottled, {
+      onProgress: ({ phase }) => {
+        if (phase === 'draining') spent ??= process.cpuUsage(before);
+      },
     });
     return { max_rate: rate, krecords_per_core_s: (records.acknowledged * 1000) / ((spent?.user ?? 0) + (spent?.system ?? 0)) };
   };

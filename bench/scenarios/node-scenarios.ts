@@ -1,4 +1,4 @@
-import { atMost, cases, hold, type Remark, remark, type Scenario, systemCalls } from './definition.js';
+import { atMost, cases, type Remark, remark, type Scenario, systemCalls } from './definition.js';
 
 /** The remarks of the fan-out scenario: latency, losses and cost for Millrace and its peers. */
 const delivery: readonly Remark[] = [
@@ -91,16 +91,20 @@ export const nodeScenarios: readonly Scenario[] = [
   },
 ];
 
-/** The scenario that `--against` and `--topic-config` select. It compares two Millrace nodes and is in no baseline. */
+/** The scenario that `--against` selects. It has its own report, report/builds.ts, and is in no baseline. */
 export const buildComparison: readonly Scenario[] = [
   {
     name: 'builds',
     program: 'builds.js',
-    cases: cases('100 B', '100 B buffered', '1 KiB', '1 KiB buffered'),
+    cases: cases(
+      ...['write', 'commit 1 group', 'commit 32 groups', 'request-reply', 'jobs', 'fan-out'],
+      ...['100 B', '1 KiB', 'production', 'three replicas', 'send-to-arrival'],
+      ...['get 1 in flight', 'get 32 in flight', 'update 32 in flight', 'kill', 'drive 64 KiB', 'drive 128 KiB', 'visitors'],
+    ),
     coresAwake: ['none'],
-    headline: { ours: 'ours_cpu_per_million', peer: 'other_cpu_per_million', unit: 'CPU-s per million' },
-    goals: [hold(atMost('cpu_ratio', 1))],
-    remarks: [remark('rate_ratio', 'of the other produce rate')],
+    headline: { ours: 'runs', unit: 'runs' },
+    goals: [],
+    remarks: [],
     secondsMax: 300,
   },
 ];

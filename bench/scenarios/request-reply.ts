@@ -16,8 +16,6 @@ import type { Peer } from '../peers/outcome.js';
 import { settle } from './cluster/clusters.js';
 import { compare, type System } from './services/comparison.js';
 
-const context = parseScenarioContext();
-const topic = 'echo';
 /** Time for the server's subscription to reach the caller's node. Until then, NATS rejects requests. */
 const propagationMs = 250;
 
@@ -28,7 +26,7 @@ function addressOf(system: 'ours' | 'nats', nodes: Nodes, nodeId: number): strin
   return `127.0.0.1:${nodes instanceof Cluster ? ofNode(nodes.nodes, nodeId)[listener] : nodes.port}`;
 }
 
-function systemOf(name: 'ours' | 'nats', nodes: Nodes): System {
+function systemOf(name: 'ours' | 'nats', nodes: Nodes, topic = 'echo'): System {
   const prepare: System['prepare'] = async (caseName, caller, server) => {
     for (const [index, client] of [caller, server].entries())
       await client.call('connect', { system: name, address: addressOf(name, nodes, index + 1), topic, directConnections: true });
@@ -43,35 +41,44 @@ function systemOf(name: 'ours' | 'nats', nodes: Nodes): System {
   return { name, pid: nodes.pid, prepare, end: () => (nodes instanceof Cluster ? nodes.kill() : nodes.end()) };
 }
 
-async function startOurs(directory: string, nodesCount: number): Promise<System> {
-  const nodes = await (nodesCount === 1 ? startMillrace(directory) : startMillraceCluster(directory));
+export async function requestsOn(nodes: Nodes, topic: string): Promise<System> {
   const client = await sdk.connect(addressOf('ours', nodes, 1));
   for (const name of [topic, `${topic}.replies`])
-    await client.admin.createTopic(name, { partitions: 1, replicationFactor: nodesCount, configs: { durability: 'buffered' } });
+    await client.admin.createTopic(name, {
+      partitions: 1,
+      replicationFactor: nodes instanceof Cluster ? 3 : 1,
+      configs: { durability: 'buffered' },
+    });
   await client.close();
   if (nodes instanceof Cluster) await settle(nodes);
-  return systemOf('ours', nodes);
+  return systemOf('ours', nodes, topic);
 }
 
-async function startPeer(directory: string, nodesCount: number): Promise<Peer<System>> {
-  const nats = await (nodesCount === 1 ? startNats : startNatsCluster)(context.cache, directory);
+async function startPeer(cache: string, directory: string, nodesCount: number): Promise<Peer<System>> {
+  const nats = await (nodesCount === 1 ? startNats : startNatsCluster)(cache, directory);
   return 'value' in nats ? { value: systemOf('nats', 'cluster' in nats.value ? nats.value.cluster : nats.value) } : nats;
 }
 
 const nodesCountOf = (caseName: string) => (caseName.endsWith('on 3 nodes') ? 3 : 1);
 
-const selected = context.case.split(',');
-for (const nodesCount of new Set(selected.map(nodesCountOf))) {
-  await compare(context, {
-    scenario: 'request-reply',
-    // One request at a time might not reach 1000 records/s.
-    warmUpCase: nodesCount === 1 ? '32 in flight' : '32 in flight on 3 nodes',
-    cases: selected.filter((name) => nodesCountOf(name) === nodesCount),
-    labels: {
-      ack: `page cache, ${nodesCount} of ${nodesCount} replicas`,
-      peer: `NATS core ${natsVersion} over its own protocol: memory`,
-    },
-    ours: await startOurs(join(context.directory, `ours-${nodesCount}`), nodesCount),
-    peer: await startPeer(join(context.directory, `nats-${nodesCount}`), nodesCount),
-  });
+if (import.meta.main) {
+  const context = parseScenarioContext();
+  const selected = context.case.split(',');
+  for (const nodesCount of new Set(selected.map(nodesCountOf))) {
+    await compare(context, {
+      scenario: 'request-reply',
+      // One request at a time might not reach 1000 records/s.
+      warmUpCase: nodesCount === 1 ? '32 in flight' : '32 in flight on 3 nodes',
+      cases: selected.filter((name) => nodesCountOf(name) === nodesCount),
+      labels: {
+        ack: `page cache, ${nodesCount} of ${nodesCount} replicas`,
+        peer: `NATS core ${natsVersion} over its own protocol: memory`,
+      },
+      ours: await requestsOn(
+        await (nodesCount === 1 ? startMillrace : startMillraceCluster)(join(context.directory, `ours-${nodesCount}`)),
+        'echo',
+      ),
+      peer: await startPeer(context.cache, join(context.directory, `nats-${nodesCount}`), nodesCount),
+    });
+  }
 }

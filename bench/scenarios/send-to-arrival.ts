@@ -21,8 +21,6 @@ import { SecuredCluster } from '../soak/cluster.js';
 import { waitFor } from './cluster/clusters.js';
 import { compare, type System } from './services/comparison.js';
 
-const context = parseScenarioContext();
-
 function parseCase(name: string) {
   const [rate, durability, entry, option] = name.split(' ') as [string, Durability, 'leader' | 'follower', string?];
   const isSecured = option === 'secured';
@@ -103,7 +101,10 @@ async function createUser({ admin }: sdk.Client, { ca, password }: SecuredCluste
 async function startOurs(directory: string, { isSecured, isPaused }: Case): Promise<System> {
   const secured = isSecured ? await SecuredCluster.start(directory, { v8: [], broker: ['--log-level=warn'] }) : undefined;
   const options = isPaused ? ['--replica-stall-time-max-ms', '100'] : [];
-  const cluster = secured?.processes ?? (await startMillraceCluster(directory, ...options));
+  return arrivalOn(secured?.processes ?? (await startMillraceCluster(directory, ...options)), secured);
+}
+
+export async function arrivalOn(cluster: Cluster, secured?: SecuredCluster): Promise<System> {
   const client = await (secured?.connect('admin') ?? sdk.connect(addressOf(cluster, 1)));
   return systemOf('ours', cluster, secured && (await createUser(client, secured)), {
     async ensureTopic({ topic, durability, isCompacted }) {
@@ -118,8 +119,8 @@ async function startOurs(directory: string, { isSecured, isPaused }: Case): Prom
   });
 }
 
-async function startPeer(directory: string, { durability, isSecured }: Case): Promise<Peer<System>> {
-  const nats = await startNatsCluster(context.cache, directory, { isSynced: durability === 'fsync', isSecured });
+async function startPeer(cache: string, directory: string, { durability, isSecured }: Case): Promise<Peer<System>> {
+  const nats = await startNatsCluster(cache, directory, { isSynced: durability === 'fsync', isSecured });
   if (!isAvailable(nats)) return nats;
   const { cluster, login } = nats.value;
   const client = await connectToNatsWebSocket(addressOf(cluster, 1), login);
@@ -136,16 +137,19 @@ async function startPeer(directory: string, { durability, isSecured }: Case): Pr
   return { value };
 }
 
-const selected = context.case.split(',');
-for (const warmUpCase of new Set(selected.map((name) => parseCase(name).warmUpCase))) {
-  const settings = parseCase(warmUpCase);
-  const guarantee = settings.durability === 'fsync' ? 'stable media' : 'page cache';
-  await compare(context, {
-    scenario: 'send-to-arrival',
-    warmUpCase,
-    cases: selected.filter((name) => parseCase(name).warmUpCase === warmUpCase),
-    labels: { ack: `${guarantee}, 3 of 3 replicas`, peer: `JetStream ${natsVersion}: ${guarantee}, 2 of 3 replicas` },
-    ours: await startOurs(join(context.directory, settings.topic, 'ours'), settings),
-    peer: await startPeer(join(context.directory, settings.topic, 'nats'), settings),
-  });
+if (import.meta.main) {
+  const context = parseScenarioContext();
+  const selected = context.case.split(',');
+  for (const warmUpCase of new Set(selected.map((name) => parseCase(name).warmUpCase))) {
+    const settings = parseCase(warmUpCase);
+    const guarantee = settings.durability === 'fsync' ? 'stable media' : 'page cache';
+    await compare(context, {
+      scenario: 'send-to-arrival',
+      warmUpCase,
+      cases: selected.filter((name) => parseCase(name).warmUpCase === warmUpCase),
+      labels: { ack: `${guarantee}, 3 of 3 replicas`, peer: `JetStream ${natsVersion}: ${guarantee}, 2 of 3 replicas` },
+      ours: await startOurs(join(context.directory, settings.topic, 'ours'), settings),
+      peer: await startPeer(context.cache, join(context.directory, settings.topic, 'nats'), settings),
+    });
+  }
 }

@@ -12,13 +12,12 @@ import { Kvm } from '@nats-io/kv';
 import { connect as connectToNats } from '@nats-io/transport-node';
 import { type Cluster, ofNode } from '../harness/cluster.js';
 import { startMillraceCluster } from '../harness/node.js';
-import { parseScenarioContext } from '../harness/scenario.js';
+import { parseScenarioContext, type ScenarioContext } from '../harness/scenario.js';
 import { natsVersion, startNatsCluster } from '../peers/nats.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
 import { settle, waitFor } from './cluster/clusters.js';
 import { compare, type System } from './services/comparison.js';
 
-const context = parseScenarioContext();
 const topic = 'counters';
 
 function systemOf(name: 'ours' | 'nats', cluster: Cluster, address: string): System {
@@ -46,8 +45,7 @@ function systemOf(name: 'ours' | 'nats', cluster: Cluster, address: string): Sys
   return { name, pid: cluster.pid, prepare, end: () => cluster.kill() };
 }
 
-async function startOurs(): Promise<System> {
-  const cluster = await startMillraceCluster(join(context.directory, 'ours'));
+export async function stateOn(cluster: Cluster): Promise<System> {
   const address = `127.0.0.1:${ofNode(cluster.nodes, 1).gatewayPort}`;
   const client = await sdk.connect(address);
   await client.admin.createTopic(topic, { kind: 'state', partitions: 24, replicationFactor: 3 });
@@ -56,7 +54,7 @@ async function startOurs(): Promise<System> {
   return systemOf('ours', cluster, address);
 }
 
-async function startPeer(): Promise<Peer<System>> {
+async function startPeer(context: ScenarioContext): Promise<Peer<System>> {
   const nats = await startNatsCluster(context.cache, join(context.directory, 'nats'), { isSynced: true });
   if (!isAvailable(nats)) return nats;
   const { cluster } = nats.value;
@@ -68,11 +66,14 @@ async function startPeer(): Promise<Peer<System>> {
   return { value: systemOf('nats', cluster, address) };
 }
 
-await compare(context, {
-  scenario: 'state',
-  warmUpCase: 'update 32 in flight',
-  cases: context.case.split(','),
-  labels: { ack: 'stable media, 3 of 3 replicas', peer: `NATS key-value ${natsVersion}: stable media, 2 of 3 replicas` },
-  ours: await startOurs(),
-  peer: await startPeer(),
-});
+if (import.meta.main) {
+  const context = parseScenarioContext();
+  await compare(context, {
+    scenario: 'state',
+    warmUpCase: 'update 32 in flight',
+    cases: context.case.split(','),
+    labels: { ack: 'stable media, 3 of 3 replicas', peer: `NATS key-value ${natsVersion}: stable media, 2 of 3 replicas` },
+    ours: await stateOn(await startMillraceCluster(join(context.directory, 'ours'))),
+    peer: await startPeer(context),
+  });
+}

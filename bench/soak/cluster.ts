@@ -8,16 +8,16 @@ import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import type { Client } from '@millrace/client';
 import * as sdk from '@millrace/client';
-import { cliMain } from '#paths';
+import { root } from '#paths';
 import type { GatewayTarget } from '#ts/load/driver';
 import { startServer } from '../harness/child-server.js';
 import { Cluster, type PlannedNode, planNodes } from '../harness/cluster.js';
+import { commandIn } from '../harness/node.js';
 import { patienceMs } from './plan.js';
 
 /** Only `admin` is a super user. It sets the cluster up and reads metrics. */
 export type User = 'admin' | 'writer' | 'reader';
 
-const program = cliMain;
 const scrapeMsMax = 10_000;
 
 /** Buffers, journals and internal segments are small, so that they are all reused many times in a run. */
@@ -51,7 +51,8 @@ export class SecuredCluster {
     this.#adminPassword = /password="(\w+)"/.exec(readFileSync(join(firstHome, 'admin.properties'), 'utf8'))?.[1] ?? '';
   }
 
-  static async start(directory: string, flags = soakFlags): Promise<SecuredCluster> {
+  static async start(directory: string, flags = soakFlags, checkout = root): Promise<SecuredCluster> {
+    const program = commandIn(checkout);
     const nodes = await planNodes();
     const homeOf = (nodeId: number) => join(directory, `node-${nodeId}`);
     const quorum = nodes.map(({ nodeId, peerPort }) => `${nodeId}@127.0.0.1:${peerPort}`).join(',');
@@ -68,7 +69,7 @@ export class SecuredCluster {
       ]);
     }
     const origins = nodes.map(originOf).join(',');
-    const launchers = nodes.map((node) => () => startNode(homeOf(node.nodeId), origins, flags));
+    const launchers = nodes.map((node) => () => startNode(program, homeOf(node.nodeId), origins, flags));
     return new SecuredCluster(await Cluster.start(nodes, launchers), homeOf(1));
   }
 
@@ -106,7 +107,7 @@ export class SecuredCluster {
 
 export const originOf = ({ gatewayPort }: PlannedNode) => `https://127.0.0.1:${gatewayPort}`;
 
-function startNode(home: string, origins: string, { v8, broker }: typeof soakFlags) {
+function startNode(program: string, home: string, origins: string, { v8, broker }: typeof soakFlags) {
   return startServer({
     file: process.execPath,
     args: [...v8, program, 'start', `--config=${join(home, 'millrace.config.json')}`, `--origins=${origins}`, ...broker],

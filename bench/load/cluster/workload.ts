@@ -40,11 +40,12 @@ export interface Workload {
 export type WorkloadPrograms = Readonly<Record<Library, readonly [string, ...string[]]>>;
 
 const folder = join(benchFolder, 'load/cluster');
+export const sdkWorkload = join(benchFolder, '../dist/bench/load/cluster/sdk-workload.js');
 
 /** Downloads and compiles whatever the programs need, unless that has been done before. */
 export async function installWorkloads(): Promise<WorkloadPrograms> {
   return {
-    sdk: [process.execPath, join(benchFolder, '../dist/bench/load/cluster/sdk-workload.js')],
+    sdk: [process.execPath, sdkWorkload],
     java: await installedJavaProgram(join(folder, 'Workload.java')),
     librdkafka: [await installedKafkaPython(), '-B', join(folder, 'workload.py')],
   };

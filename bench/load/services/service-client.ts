@@ -28,7 +28,7 @@ function countIn(value: Uint8Array | null | undefined, counter: number): number 
   return view.getUint32(8, true);
 }
 
-export const startServiceClient = () => startClientProcess(import.meta.url, ServiceClient);
+export const startServiceClient = (execArgv?: string[]) => startClientProcess(import.meta.url, ServiceClient, execArgv);
 
 /** @public The child process imports this class by its name. */
 export class ServiceClient {
@@ -115,7 +115,7 @@ export class ServiceClient {
 
   /** Gives each counter the value 0. */
   async createCounters(): Promise<void> {
-    for (const counter of counters) await this.#connection.update(`key-${counter}`, () => encodeValue(0, counter));
+    await Promise.all(counters.map((counter) => this.#connection.update(`key-${counter}`, () => encodeValue(0, counter))));
   }
 
   /** Reads random counters. */
@@ -142,9 +142,7 @@ export class ServiceClient {
   }
 
   async sumCounters(): Promise<number> {
-    let sum = 0;
-    for (const counter of counters) sum += await this.#read(counter);
-    return sum;
+    return (await Promise.all(counters.map((counter) => this.#read(counter)))).reduce((sum, count) => sum + count);
   }
 
   async #read(counter: number): Promise<number> {

@@ -99,8 +99,8 @@ export class MillraceSite extends Site {
     this.producer = backend.producer({ lingerMs: 0 });
   }
 
-  static async start(directory: string, partitions: number): Promise<MillraceSite> {
-    const cluster = await SecuredCluster.start(directory, { v8: [], broker: [] });
+  static async start(directory: string, partitions: number, broker: string[] = [], checkout?: string): Promise<MillraceSite> {
+    const cluster = await SecuredCluster.start(directory, { v8: [], broker }, checkout);
     // The processes of the SDK's visitors and of the attackers inherit this.
     process.env['NODE_EXTRA_CA_CERTS'] = cluster.caFile;
     const admin = await cluster.connect('admin');

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { type Cluster, oneDirectoryIn } from '../../harness/cluster.js';
+import type { Cluster } from '../../harness/cluster.js';
 import type { Fields } from '../../harness/measurement.js';
-import { startMillraceClusterOn } from '../../harness/node.js';
+import { startMillraceCluster } from '../../harness/node.js';
 import type { ScenarioContext } from '../../harness/scenario.js';
 import { removeScratch } from '../../harness/scratch.js';
 import { electPreferredLeaders, isFullyReplicated, partitionStatesAt } from '../../load/cluster/admin.js';
@@ -27,17 +27,13 @@ export class Clusters {
   }
 
   async ours(): Promise<Cluster> {
-    this.#ours ??= await startMillraceClusterOn(this.directoriesOf('ours'));
+    this.#ours ??= await startMillraceCluster(join(this.#directory, 'ours'));
     return this.#ours;
   }
 
   async kafka(): Promise<Cluster> {
-    this.#kafka ??= await startKafkaCluster(this.jars, join(this.#directory, 'kafka-settings'), this.directoriesOf('kafka'));
+    this.#kafka ??= await startKafkaCluster(this.jars, join(this.#directory, 'kafka'));
     return this.#kafka;
-  }
-
-  directoriesOf(name: 'ours' | 'kafka') {
-    return oneDirectoryIn(join(this.#directory, name));
   }
 
   async discard(): Promise<void> {

@@ -1,6 +1,7 @@
 // The longest gap between acknowledgements while a node fails. Several clients measure each fault at once.
 // Kafka's gaps are set by its timeouts and vary little, so it gets fewer faults.
 
+import assert from 'node:assert';
 import { type Cluster, ofNode } from '../../harness/cluster.js';
 import type { Fields, Numbers } from '../../harness/measurement.js';
 import { sleep } from '../../harness/scenario.js';
@@ -21,42 +22,31 @@ const clientSettings = {
 type ClientName = keyof typeof clientSettings;
 
 const kafkaClients: readonly ClientName[] = ['java', 'librdkafka', 'tuned'];
-const recordsPerSecond = 500;
+const [partitions, recordsPerSecond] = [6, 500];
 const clientSecondsMax = 900;
 /** Time for the clients to find the leaders after they were moved back. */
 const calmMs = 500;
 
-/** Injects a fault. It may return a function that heals the fault, which is called once the gaps have been measured. */
-type Fault = (cluster: Cluster, controller: number) => Promise<(() => unknown) | undefined>;
-
 interface Trial {
-  readonly fault: Fault;
+  readonly programs: Partial<WorkloadPrograms>;
   readonly clients: readonly ClientName[];
-  readonly partitions: number;
   readonly rounds: number;
 }
 
-export async function measureKill(clusters: Clusters, size: Pick<Trial, 'partitions' | 'rounds'>): Promise<Fields> {
-  const fault: Fault = async (cluster, controller) => {
-    await cluster.server(controller).end('SIGKILL');
-    return () => cluster.restart(controller);
-  };
-  return compare(clusters, { fault, clients: kafkaClients, ...size }, 3);
+export async function measureKill(clusters: Clusters): Promise<Fields> {
+  const [rounds, kafkaRounds] = clusters.context.isQuick ? [1, 1] : [20, 3];
+  const programs = await installWorkloads();
+  const ours = await killControllers(await clusters.ours(), { programs, clients: ['sdk', ...kafkaClients], rounds });
+  const kafka = await killControllers(await clusters.kafka(), { programs, clients: kafkaClients, rounds: kafkaRounds }, 'peer_');
+  return { runs: rounds, ...ours, ...kafka };
 }
 
-async function compare(clusters: Clusters, full: Trial, kafkaRounds: number): Promise<Numbers> {
-  const trial = clusters.context.isQuick ? { ...full, partitions: Math.min(full.partitions, 30), rounds: 1 } : full;
-  const ours = await runTrial(await clusters.ours(), { ...trial, clients: ['sdk', ...trial.clients] }, '');
-  const rounds = Math.min(kafkaRounds, trial.rounds);
-  const kafka = await runTrial(await clusters.kafka(), { ...trial, rounds }, 'peer_');
-  return { runs: trial.rounds, ...ours, ...kafka };
-}
-
-async function runTrial(cluster: Cluster, { fault, clients, partitions, rounds }: Trial, prefix: string): Promise<Numbers> {
+/** In each round, kills the controller with `kill -9`, and starts it again once the gaps have been measured. */
+export async function killControllers(cluster: Cluster, { programs, clients, rounds }: Trial, prefix = ''): Promise<Numbers> {
   const topic = `failover-${monotonicMs()}`;
   await createTopic(cluster.address, { name: topic, partitions, configs: {} });
   const producers = new Producers(
-    await installWorkloads(),
+    programs,
     clients,
     Array.from({ length: partitions }, (_, partition) => ({ topic, partition })),
   );
@@ -72,10 +62,10 @@ async function runTrial(cluster: Cluster, { fault, clients, partitions, rounds }
       await sleep(calmMs);
       await producers.served();
       producers.gaps.takeLongest();
-      const heal = await fault(cluster, controller);
+      await cluster.server(controller).end('SIGKILL');
       await producers.served();
       const longest = producers.gaps.takeLongest();
-      await heal?.();
+      await cluster.restart(controller);
       for (const [name, runs] of gaps) runs.push(longest.get(name) ?? Number.NaN);
     }
   } finally {
@@ -94,12 +84,12 @@ async function runTrial(cluster: Cluster, { fault, clients, partitions, rounds }
 class Producers {
   readonly gaps: AckGaps;
   failedCount = 0;
-  readonly #programs: WorkloadPrograms;
+  readonly #programs: Trial['programs'];
   readonly #partitions: Workload['partitions'];
   readonly #running = new Map<ClientName, WorkloadProcess>();
   #failure: string | undefined;
 
-  constructor(programs: WorkloadPrograms, clients: readonly ClientName[], partitions: Workload['partitions']) {
+  constructor(programs: Trial['programs'], clients: readonly ClientName[], partitions: Workload['partitions']) {
     this.#programs = programs;
     this.#partitions = partitions;
     this.gaps = new AckGaps(clients, partitions.length);
@@ -111,7 +101,7 @@ class Producers {
     const { library, producerConfig } = clientSettings[name];
     const load = { partitions: this.#partitions, rate: recordsPerSecond, secondsMax: clientSecondsMax, sizes: [100] };
     const started = new WorkloadProcess(
-      this.#programs[library],
+      this.#programs[library] ?? assert.fail(`${library} is not installed`),
       { name, addresses, ...load, consumes: false, producerConfig },
       {
         onLine: (line) => this.#onLine(line),

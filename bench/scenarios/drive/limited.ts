@@ -79,7 +79,7 @@ async function measureCase(work: Work, name: string, workload: Workload): Promis
   });
 }
 
-async function runOnNewDrive(work: Work, workload: Workload): Promise<Peer<LimitedRun>> {
+export async function runOnNewDrive(work: Work, workload: Workload): Promise<Peer<LimitedRun>> {
   const drive = await LoopDrive.mount(join(work.context.directory, 'limited'), work);
   return isAvailable(drive) ? { value: await runOn(drive.value, work, workload).finally(drive.value.remove) } : drive;
 }

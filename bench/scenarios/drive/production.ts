@@ -21,11 +21,11 @@ import { freePort, startKafkaFromJars } from '../../peers/kafka.js';
 import { isAvailable, missingPeersOf } from '../../peers/outcome.js';
 import { type DriveRun, numbersOf, type Setup } from './setup.js';
 
-const partitions = 100;
-const [rate, runSeconds] = [20_000, 10];
+/** With this linger, a batch has about ten records, which gives compression something to work on. */
+export const production = { partitions: 100, rate: 20_000, lingerMs: 50 };
+const { partitions, rate, lingerMs } = production;
+const runSeconds = 10;
 const count = rate * runSeconds;
-/** At this rate, a batch then has about ten records, which gives compression something to work on. */
-const lingerMs = 50;
 /** A node may keep the end of each segment in memory for `checkpoint-interval-ms`. */
 const checkpointMs = 11_000;
 const codecs: Readonly<Record<string, string>> = { 'production plain': 'none', 'production zstd': 'zstd' };
@@ -137,11 +137,13 @@ ssl.keystore.location=${keyStore}
 
 async function startClients({ context: { directory }, jars }: Setup, { certificate }: Identity): Promise<Clients> {
   const [payloads, configFile] = [join(directory, 'orders.jsonl'), join(directory, 'client.properties')];
-  writeFileSync(payloads, Array.from({ length: 10_000 }, (_, index) => `${JSON.stringify(orderOf(index))}\n`).join(''));
+  writeFileSync(payloads, `${orders().join('\n')}\n`);
   writeFileSync(configFile, `security.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location=${certificate}\n`);
   const [producer, live, lagging] = await Promise.all([startProducer(jars, directory), startConsumer(jars), startConsumer(jars)]);
   return { producer, live, lagging, payloads, configFile };
 }
+
+export const orders = () => Array.from({ length: 10_000 }, (_, index) => JSON.stringify(orderOf(index)));
 
 /** Returns a record of about 500 bytes, which is the same in every run. */
 function orderOf(index: number): object {
