@@ -541,9 +541,9 @@ impl BindingFastPath {
     #[napi]
     pub fn stalled(&mut self, stalled_ms: f64) -> Option<f64> {
         guarded(|| {
-            let is_memory_scarce = self.driver.net.borrow().as_ref().is_some_and(|net| net.waiting_count() > 0);
+            self.driver.net.borrow().as_ref().filter(|net| net.waiting_count() > 0)?;
             let since_ms = self.driver.clocks.get().now().monotonic_ms.saturating_sub(stalled_ms as u64);
-            self.driver.fast_path.borrow().kafka.clients.stalled(since_ms).filter(|_| is_memory_scarce).map(exact)
+            self.driver.fast_path.borrow().kafka.clients.stalled(since_ms).map(exact)
         })
     }
 

@@ -43,6 +43,15 @@ fn batches_evicted_from_the_ring_are_read_from_files() {
 }
 
 #[test]
+fn a_published_partition_is_not_published_again_until_it_changes() {
+    let mut fixture = Fixture::standard(1);
+    let mut client = fixture.connect();
+    fill(&mut fixture, &mut client, 0..1, 100);
+    (0..100).for_each(|_| fixture.run());
+    assert_eq!(fixture.store().take_changed_partitions().count(), 0);
+}
+
+#[test]
 fn delayed_fetch_returns_the_first_batch_or_nothing_on_timeout() {
     let mut fixture = Fixture::standard(3);
     let (mut reader, mut writer) = (fixture.connect(), fixture.connect());

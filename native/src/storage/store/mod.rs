@@ -251,9 +251,10 @@ impl Store {
         }
     }
 
+    /// Is called for each changed partition, so it must not borrow one mutably without need: that marks it as changed again.
     pub fn set_has_tail_readers(&mut self, partition: u32, has_tail_readers: bool) {
-        if let Some(state) = self.partitions.get_mut(partition) {
-            state.readers_mut().has_tail_readers = has_tail_readers;
+        if self.partitions.get(partition).is_some_and(|state| state.readers().has_tail_readers != has_tail_readers) {
+            self.partitions.live(partition).readers_mut().has_tail_readers = has_tail_readers;
         }
     }
 
