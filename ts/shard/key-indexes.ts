@@ -1,5 +1,6 @@
 // A key index is a replica's set of files that list where each key's records are, so that a read of a few keys need not scan the
-// log. An index does not follow its log by itself. A survey, at most once a second, tells each open index to catch up.
+// log. An index does not follow its log by itself. A survey, at most once a second, tells the indexes that have changed lately to
+// catch up. The others are told when they are read, and when the shard samples its metrics, which it does every five seconds.
 
 import type { Clock } from '@millrace/common/clock';
 import type { KeyIndexSetting } from '../model/config/topic-settings.js';
@@ -13,8 +14,8 @@ const surveyIntervalMs = 1000;
  */
 const busySizeMin = 4 << 20;
 /**
- * The timer runs for this many surveys after the last one that found `busySizeMin` bytes waiting. The index needs them to write
- * its last records, and to see that the log has gone quiet.
+ * An index is in this many surveys after its last change, and the timer runs for as many after `busySizeMin` bytes were waiting.
+ * The index needs them to write its last records, and to see that the log has gone quiet.
  */
 const settlingCount = 3;
 
@@ -25,6 +26,8 @@ export class KeyIndexes {
   readonly #store: StoreKeyIndexes;
   readonly #clock: Clock;
   readonly #open = new Map<Partition, KeyIndexStatus>();
+  /** The indexes that have changed lately, each with the number of surveys that it is still in. */
+  readonly #surveyed = new Map<Partition, number>();
   #surveyDueMs = 0;
   #timedSurveysCount = 0;
 
@@ -33,8 +36,9 @@ export class KeyIndexes {
     this.#clock = clock;
   }
 
-  /** The open indexes, as of their last read or survey. */
-  get statuses(): ReadonlyMap<Partition, KeyIndexStatus> {
+  /** Lets all open indexes catch up, and returns them. */
+  updateAll(): ReadonlyMap<Partition, KeyIndexStatus> {
+    for (const partition of this.#open.keys()) this.update(partition);
     return this.#open;
   }
 
@@ -46,6 +50,7 @@ export class KeyIndexes {
   }
 
   close(partition: Partition, deletesFiles = false): void {
+    this.#surveyed.delete(partition);
     if (this.#open.delete(partition) || deletesFiles) this.#store.closeKeyIndex(partition.handle, deletesFiles);
   }
 
@@ -57,21 +62,27 @@ export class KeyIndexes {
   update(partition: Partition): number {
     if (partition.keyIndex === 'off') return 0;
     const status = this.#store.updateKeyIndex(partition.handle, this.#clock.monotonicMs()) ?? unopened;
+    const [{ size, unindexedSize }, isBusy] = [this.#open.get(partition) ?? unopened, status.unindexedSize >= busySizeMin];
+    if (isBusy || status.size !== size || status.unindexedSize !== unindexedSize) this.#surveyed.set(partition, settlingCount);
+    if (isBusy) this.#timedSurveysCount = settlingCount;
     this.#open.set(partition, status);
-    if (status.unindexedSize >= busySizeMin) this.#timedSurveysCount = settlingCount;
     return status.id;
   }
 
-  /** The size of the index's files within the last second, if the replica has an index. */
+  /** The size of the index's files, if the replica has an index. */
   sizeOf(partition: Partition): number | undefined {
-    this.surveyIfDue();
+    if (this.#open.has(partition)) this.update(partition);
     return this.#open.get(partition)?.size;
   }
 
   surveyIfDue(): void {
-    if (this.#open.size + this.#timedSurveysCount === 0 || this.#clock.monotonicMs() < this.#surveyDueMs) return;
+    if (this.#surveyed.size + this.#timedSurveysCount === 0 || this.#clock.monotonicMs() < this.#surveyDueMs) return;
     this.#timedSurveysCount = Math.max(0, this.#timedSurveysCount - 1);
-    for (const partition of this.#open.keys()) this.update(partition);
+    for (const [partition, count] of [...this.#surveyed]) {
+      if (count > 1) this.#surveyed.set(partition, count - 1);
+      else this.#surveyed.delete(partition);
+      this.update(partition);
+    }
     this.#surveyDueMs = this.#clock.monotonicMs() + surveyIntervalMs;
   }
 

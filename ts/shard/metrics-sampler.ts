@@ -75,8 +75,7 @@ export class MetricsSampler {
 
   /** Sets the gauges of the key indexes, and returns the indexes' sizes by topic ID. */
   #sampleKeyIndexes(): ReadonlyMap<string, number> {
-    this.#keyIndexes.surveyIfDue();
-    const indexes = [...this.#keyIndexes.statuses];
+    const indexes = [...this.#keyIndexes.updateAll()];
     const sizes = new Map<string, number>();
     for (const [{ topicId }, { size }] of indexes) sizes.set(topicId, size + (sizes.get(topicId) ?? 0));
     this.#metrics.keyIndexSize.set(sumOf(indexes, ([, { size }]) => size));

@@ -70,6 +70,8 @@ pub struct Client {
     pub blocked_since_ms: Option<u64>,
     /// Whether the connection is in the ready queue.
     is_scheduled: bool,
+    /// Whether `Clients::waiting_count` includes the connection.
+    is_counted: bool,
     /// The deadline currently registered in `Deadlines`.
     due_ms: Option<u64>,
 }
@@ -151,6 +153,7 @@ pub struct Clients {
     /// Connections that may be able to make progress. Each appears at most once.
     ready_queue: VecDeque<ConnectionNumber>,
     deadlines: Deadlines,
+    waiting_count: usize,
 }
 
 impl Clients {
@@ -176,7 +179,10 @@ impl Clients {
     }
 
     pub(super) fn remove(&mut self, number: ConnectionNumber) -> Option<Box<Client>> {
-        self.by_number.remove(&number).inspect(|client| self.deadlines.remove(number, client.due_ms))
+        let client = self.by_number.remove(&number)?;
+        self.deadlines.remove(number, client.due_ms);
+        self.waiting_count -= usize::from(client.is_counted);
+        Some(client)
     }
 
     pub(super) fn ready_count(&self) -> usize {
@@ -185,8 +191,9 @@ impl Clients {
 
     pub(super) fn pop_ready(&mut self) -> Option<(ConnectionNumber, &mut Client)> {
         let number = self.ready_queue.pop_front()?;
-        let client = self.get_mut(number)?;
+        let client = self.by_number.get_mut(&number)?;
         client.is_scheduled = false;
+        self.waiting_count -= usize::from(std::mem::take(&mut client.is_counted));
         Some((number, client))
     }
 
@@ -220,7 +227,14 @@ impl Clients {
     /// Number of delayed fetches waiting for new records.
     #[must_use]
     pub fn waiting_count(&self) -> usize {
-        self.by_number.values().filter(|client| client.is_waiting()).count()
+        self.waiting_count
+    }
+
+    /// Call this when a connection from `pop_ready` has been served, and its first request is a delayed fetch.
+    pub(super) fn start_waiting(&mut self, connection: ConnectionNumber) {
+        self.get_or_add(connection).is_counted = true;
+        self.waiting_count += 1;
+        self.update_deadline(connection);
     }
 
     /// Records that JavaScript has responded to the oldest frame it was handed on this connection.

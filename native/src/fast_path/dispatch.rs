@@ -231,9 +231,8 @@ impl KafkaRequests {
             && !self.sending.queue_responses(&mut env.links, &mut self.lookups, connection, client);
         self.lookups.memory.release_grant(connection);
         let held = if client.requests.is_empty() { std::mem::take(&mut client.held) } else { Default::default() };
-        let is_waiting = client.is_waiting();
-        if is_waiting {
-            self.clients.update_deadline(connection);
+        if client.is_waiting() {
+            self.clients.start_waiting(connection);
         }
         if is_lost {
             net.abort(connection);

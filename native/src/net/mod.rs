@@ -63,7 +63,7 @@ use login::LoginLimits;
 use output::{Flushed, Flusher};
 use pool::Pool;
 use send_buffered::{SendBuffers, interrupt_sendfile, list_unsent, report_resumed};
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -116,6 +116,8 @@ pub struct Net {
     send_buffers: SendBuffers,
     /// Connections with unsent output whose sockets have become writable.
     writable: Vec<ConnectionNumber>,
+    /// The connections whose sockets were full at the last call of `full_sockets`, or at some time since.
+    filled: BTreeSet<ConnectionNumber>,
     scratch: Scratch,
 }
 
@@ -157,6 +159,7 @@ impl Net {
             flusher: Flusher::default(),
             send_buffers: SendBuffers::default(),
             writable: Vec::new(),
+            filled: BTreeSet::new(),
             scratch: Scratch::default(),
         })
     }
@@ -332,7 +335,9 @@ impl Net {
                 continue;
             }
             buffer(&mut self.send_buffers, &mut self.env, connection, &mut flushed);
-            if flushed.finish(connection, unfinished) {
+            let has_caught_up = flushed.finish(connection, unfinished);
+            self.filled.extend(connection.output.is_full().then_some(number));
+            if has_caught_up {
                 self.close_if_done(number);
             }
         }
@@ -444,8 +449,8 @@ impl Net {
     }
 
     pub fn full_sockets(&mut self) -> FullSockets {
-        let full = self.connections.iter().filter(|(_, connection)| connection.output.is_full());
-        let full: Vec<SocketId> = full.map(|(_, connection)| connection.socket).collect();
+        self.filled.retain(|number| self.connections.get(*number).is_some_and(|connection| connection.output.is_full()));
+        let full: Vec<SocketId> = self.filled.iter().map(|number| self.connections.live(*number).socket).collect();
         let sampled = &full[..full.len().min(SAMPLED_MAX)];
         let blocked_by_reader = sampled.iter().filter(|socket| self.sockets.is_blocked_by_reader(**socket)).count();
         FullSockets { count: full.len(), blocked_by_reader: blocked_by_reader * full.len() / sampled.len().max(1) }

@@ -36,8 +36,10 @@ export class WebClients {
   readonly #http: HttpHandler;
   readonly #addresses: ClientAddresses;
   readonly #connectionPorts: ConnectionPorts;
-  /** The value is when the connection's timeouts are next checked, so that a sweep does not touch every connection. */
+  /** Each connection, with the second in which its timeouts are next checked. */
   readonly #connections = new Map<Connection, number>();
+  /** The same by second, so that a sweep does not touch every connection. */
+  readonly #checks = new Map<number, Set<Connection>>();
   #isAccepting = true;
 
   constructor(context: ServerContext, tables: Tables, fastPath: KafkaFastPath, beforeMetrics: () => void) {
@@ -65,6 +67,7 @@ export class WebClients {
       log,
       onClosed: (connection) => {
         const { transport } = connection;
+        this.#checks.get(this.#connections.get(connection) ?? 0)?.delete(connection);
         if (this.#connections.delete(connection) && !transport.isInProcess) this.#addresses.leaveForwarded(transport);
       },
     };
@@ -111,13 +114,22 @@ export class WebClients {
 
   /** Enforces the timeouts. */
   onTime(nowMs: number): void {
-    this.#connections.forEach((dueMs, connection, connections) => {
-      if (dueMs > nowMs) return;
-      const nextMs = Math.floor(connection.onTime(nowMs));
-      if (connections.has(connection)) connections.set(connection, nextMs);
-    });
+    for (const [second, connections] of [...this.#checks].filter(([second]) => 1000 * second <= nowMs)) {
+      this.#checks.delete(second);
+      for (const connection of connections) {
+        if (!this.#connections.has(connection)) continue;
+        const nextMs = connection.onTime(nowMs);
+        if (this.#connections.has(connection)) this.#checkAt(nextMs, connection);
+      }
+    }
     this.server.onTime(nowMs);
     this.reportStatus();
+  }
+
+  #checkAt(dueMs: number, connection: Connection): void {
+    const second = Math.floor(dueMs / 1000);
+    this.#connections.set(connection, second);
+    this.#checks.getOrInsertComputed(second, () => new Set()).add(connection);
   }
 
   /** Gives native code the node's current status, which it includes when it responds to a client's ping. */
@@ -228,7 +240,7 @@ export class WebClients {
 
   #addConnection(socket: Socket): Connection {
     const connection = new Connection(socket, this.#connectionPorts);
-    this.#connections.set(connection, 0);
+    this.#checkAt(0, connection);
     this.#context.metrics.each.connectionsOpened.add();
     return connection;
   }

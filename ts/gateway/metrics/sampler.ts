@@ -1,7 +1,6 @@
 import type { FastPathCounters } from '../kafka/fast-path.js';
 import type { KafkaServer, NetCounters } from '../kafka/server.js';
 import type { Fetch } from '../operations/fetch.js';
-import { isAtFollower } from '../partitions/follower-reads.js';
 import type { ShardCalls } from '../partitions/shard-calls.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import type { Tables } from '../tables/tables.js';
@@ -99,7 +98,7 @@ export class MetricsSampler {
     const { metrics, kafkaServer, subscriptions, fetch, connectionsCount } = this.#sources;
     metrics.each.connections.set(connectionsCount());
     metrics.each.subscriptions.set(subscriptions.count + this.#sources.tables.count);
-    metrics.each.followerFeeds.set([...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
+    metrics.each.followerFeeds.set(subscriptions.feedPorts.followerFeeds.size);
     metrics.each.unsent.set(subscriptions.sendBudget.used);
     metrics.each.stalled.set(subscriptions.sendBudget.stalledCount);
     metrics.each.kafkaRequestMemory.set(kafkaServer.requestMemorySize);

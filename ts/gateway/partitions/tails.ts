@@ -50,6 +50,8 @@ class TailWatch {
  */
 export class Tails {
   readonly #watches = new Map<number, TailWatch>();
+  /** The watches that have sweeps left. */
+  readonly #paused = new Set<TailWatch>();
   #sweepPhase = 0;
 
   get count(): number {
@@ -92,7 +94,9 @@ export class Tails {
    */
   pause(routed: RoutedPartition, follower: TailFollower): void {
     const watch = this.#watches.get(watchKey(routed));
-    if (watch?.followers.delete(follower) === true) watch.sweepsLeft = 2;
+    if (watch?.followers.delete(follower) !== true) return;
+    watch.sweepsLeft = 2;
+    this.#paused.add(watch);
   }
 
   /**
@@ -125,10 +129,9 @@ export class Tails {
   /** Called periodically. Closes unused watches and refreshes the log start offsets of paused ones. */
   sweep(): void {
     this.#sweepPhase = (this.#sweepPhase + 1) % logStartRefreshSweeps;
-    for (const [key, watch] of this.#watches) {
-      if (watch.sweepsLeft === 0) continue;
-      watch.sweepsLeft -= 1;
-      this.#closeIfUnused(key, watch);
+    for (const watch of this.#paused) {
+      if (--watch.sweepsLeft === 0) this.#paused.delete(watch);
+      if (!watch.isClosed) this.#closeIfUnused(watchKey(watch.routed), watch);
       if (!watch.isClosed && watch.routed.route.handle % logStartRefreshSweeps === this.#sweepPhase) this.#refreshLogStart(watch);
     }
   }

@@ -15,6 +15,7 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { CursorEvent, CursorPush } from '../../native/cursors.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
+import { isAtFollower } from '../partitions/follower-reads.js';
 import { offsetsOf } from '../partitions/isolation.js';
 import type { KeyReads } from '../partitions/key-reads.js';
 import { remoteShard } from '../partitions/leaders.js';
@@ -64,6 +65,8 @@ export interface FeedPorts {
   readonly stepQueue: StepQueue;
   readonly clock: Clock;
   readonly pushSizeMax: number;
+  /** The open feeds that read from a follower. */
+  readonly followerFeeds: Set<Feed>;
   findReplica(topic: string, partition: number): Result<RoutedPartition, Failure>;
   /** Closes the feed unless it is in use. */
   release(feed: Feed): void;
@@ -121,6 +124,7 @@ export class Feed implements TailFollower, CursorEventTarget {
     this.routed = routed;
     this.isolation = isolation;
     this.ports = ports;
+    if (isAtFollower(routed)) ports.followerFeeds.add(this);
   }
 
   /** The partition's offsets, or `undefined` unless the feed is open. */
@@ -164,6 +168,7 @@ export class Feed implements TailFollower, CursorEventTarget {
     this.#state = 'closed';
     this.#cancelRetry?.();
     cursors.forget(this.id);
+    this.ports.followerFeeds.delete(this);
     tails.unfollow(this.routed, this);
   }
 
@@ -188,6 +193,7 @@ export class Feed implements TailFollower, CursorEventTarget {
     this.#state = 'awaiting-role';
     if (isSameLog) {
       this.routed = found.value;
+      this.ports.followerFeeds[isAtFollower(this.routed) ? 'add' : 'delete'](this);
       this.#tryFastPath();
     }
     if (this.isNative) for (const reader of [...this.members]) reader.onOpened();

@@ -107,6 +107,7 @@ export class Subscriptions implements SubscriptionsPorts {
       ...options,
       clock,
       scanner,
+      followerFeeds: new Set(),
       findReplica: (topic, partition) => this.findReplica(topic, partition),
       release: (feed) => this.release(feed),
     };

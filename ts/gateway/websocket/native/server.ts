@@ -119,6 +119,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#socketPorts = {
       sender: this.#sender,
       closingBudget: new Semaphore(options.oversizeMemoryMax),
+      closing: new Map(),
       net: options.net,
       messageSizeMax: ports.messageSizeMax,
       inFlight: (number, requestId) => options.fastPath.native.messagesInFlight(number, requestId),
@@ -416,10 +417,10 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#nowMs = nowMs;
     this.#relay.sweep(nowMs);
     for (const [number, { sinceMs }] of this.#awaitingHandshake) if (nowMs - sinceMs > handshakeMsMax) this.#sender.abort(number);
-    for (const socket of this.#sockets.values()) {
-      // The connection has been closing for a while, and the client has not read the final messages.
-      if (socket.events === undefined && ++socket.sweeps > sweepsMax) this.#sender.abort(socket.number);
-    }
+    const { closing } = this.#socketPorts;
+    for (const [number, sweeps] of closing)
+      if (sweeps < sweepsMax) closing.set(number, sweeps + 1);
+      else this.#sender.abort(number);
   }
 
   get hasRequests(): boolean {

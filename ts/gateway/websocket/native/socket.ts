@@ -17,6 +17,8 @@ export interface SocketPorts {
   readonly sender: Sender;
   /** Memory budget for data still buffered for closing connections. */
   readonly closingBudget: Semaphore;
+  /** The connections whose Close frame has been queued, each with the number of server sweeps since then. */
+  readonly closing: Map<number, number>;
   readonly net: Net;
   /** The size limit of a message after the login. A visitor's can be lower. */
   readonly messageSizeMax: number;
@@ -41,8 +43,6 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   /** The bytes that this connection has reserved in `closingBudget`. */
   #closingSize = 0;
-  /** The number of server sweeps since the connection started closing. */
-  sweeps = 0;
   /**
    * The server tick in which a send last reported the buffered size. Drain events from that same tick are older and are
    * ignored.
@@ -206,6 +206,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
       return;
     }
     this.#closingSize = this.#bufferedSize;
+    this.#ports.closing.set(this.number, 0);
     const content = closePayload(code, reason);
     this.#sender.send(this.number, [frameHeader(opcodes.close, content.length), content]);
     this.#sender.closeConnection(this.number);
@@ -219,6 +220,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
     this.#releaseFile();
     this.#ports.closingBudget.release(this.#closingSize);
     this.#closingSize = 0;
+    this.#ports.closing.delete(this.number);
     this.onClosed();
   }
 
