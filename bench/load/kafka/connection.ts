@@ -82,6 +82,11 @@ export class KafkaConnection {
     return api.response.decode(version, reader);
   }
 
+  /** Lets responses take any time. */
+  removeTimeout(): void {
+    this.#socket.setTimeout(0);
+  }
+
   close(): void {
     this.#socket.destroy();
   }

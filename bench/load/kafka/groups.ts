@@ -2,7 +2,7 @@ import { joinGroup, syncGroup } from '@millrace/protocol/kafka/schema/classic-gr
 import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/offsets';
 import { sleep } from '../../harness/scenario.js';
-import { KafkaConnection } from './connection.js';
+import { KafkaConnection, type Login } from './connection.js';
 
 /** Versions that both brokers support. JoinGroup v3 predates the MEMBER_ID_REQUIRED round trip. */
 const versions = { find: 3, join: 3, sync: 3, commit: 7 } as const;
@@ -35,8 +35,9 @@ export class Groups {
     this.#topic = topic;
   }
 
-  static async open(address: string, topic: string, connections: number): Promise<Groups> {
-    return new Groups(await Promise.all(Array.from({ length: connections }, () => KafkaConnection.open(address))), topic);
+  static async open(address: string, topic: string, connections: number, login?: Login): Promise<Groups> {
+    const opening = Array.from({ length: connections }, () => KafkaConnection.open(address, undefined, login));
+    return new Groups(await Promise.all(opening), topic);
   }
 
   /** Joins the groups and resolves when all are stable. Later commits use these groups. */
@@ -88,7 +89,7 @@ async function joinAndSync(connection: KafkaConnection, groupId: string): Promis
   return member;
 }
 
-async function retryUntilReady<Response extends { readonly errorCode: number }>(
+export async function retryUntilReady<Response extends { readonly errorCode: number }>(
   send: () => Promise<Response>,
 ): Promise<Response> {
   for (const startTime = performance.now(); ; await sleep(20)) {
