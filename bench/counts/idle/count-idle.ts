@@ -13,7 +13,7 @@ import { columnsOf } from '../../report/table.js';
 import { SecuredCluster } from '../../soak/cluster.js';
 import { meters } from './layout.js';
 import { StepMeter } from './steps.js';
-import { type Cost, costOf, findGrowth, lowerQuartile, mean, type Rule, type Sample, sum } from './verdict.js';
+import { addCost, type Cost, costOf, findGrowth, lowerQuartile, mean, type Rule, type Sample, sum } from './verdict.js';
 import { idleCount, nodeOptions, Workloads } from './workloads.js';
 
 type Counts = Rule['slack'];
@@ -52,20 +52,33 @@ const attemptsMax = 4;
 
 interface Check {
   readonly name: string;
+  readonly alone: Cost;
   take(): Promise<readonly Sample[]>;
   /** Returns the cost that the samples show, and how it breaks the rules. `kinds` are the idle things so far. */
   judge(samples: readonly Sample[], kinds: readonly string[]): { readonly cost: Cost; readonly growth: readonly string[] };
 }
 
-/** How often a thread wakes for one operation depends on scheduling, so the reference is the median and not the quartile. */
-async function operationCheck(meter: StepMeter, pids: readonly number[], name: string, run: () => Promise<unknown>) {
-  // The pause lets the work that follows a response finish.
-  const take = () => meter.sample(pids, operationSamplesCount, () => run().then(() => sleep(2)));
-  for (let count = 0; count < warmUpCount; count++) await run();
+/**
+ * How often a thread wakes for one operation depends on scheduling, so the reference is the median and not the quartile. On a
+ * busy machine an operation can take so long that every sample has a tick of the quorum. The reference therefore also gets what
+ * the nodes do in that time when they are idle and alone.
+ */
+async function operationCheck(meter: StepMeter, pids: readonly number[], name: string, run: () => Promise<unknown>, idle: Cost) {
+  let seconds: number[] = [];
+  const take = () => {
+    seconds = [];
+    return meter.sample(pids, operationSamplesCount, async () => {
+      const startMs = performance.now();
+      await run();
+      // The work that follows a response must finish too.
+      await sleep(2);
+      seconds.push((performance.now() - startMs) / 1000);
+    });
+  };
   const alone = costOf(meter.sites, await take(), median);
   const judge: Check['judge'] = (samples) => {
     const cost = costOf(meter.sites, samples, lowerQuartile);
-    return { cost, growth: findGrowth(alone, cost, operationRule) };
+    return { cost, growth: findGrowth(addCost(alone, idle, median(seconds)), cost, operationRule) };
   };
   return { name, alone, take, judge };
 }
@@ -104,13 +117,15 @@ const totalsOf = (cost: Cost) => meters.map((meter) => Math.round(sum(cost[meter
 
 async function countAll(meter: StepMeter, cluster: SecuredCluster) {
   const [workloads, { pid: pids }] = [await Workloads.start(cluster), cluster.processes];
-  const checks = [];
-  for (const [name, run] of Object.entries(await workloads.operations()))
-    checks.push(await operationCheck(meter, pids, name, run));
-  // A broken meter must not look like a cost that does not grow. The last operation, a commit, needs all four.
-  const unused = meters.filter((each) => sum(checks.at(-1)?.alone[each].values() ?? []) < 10);
+  const operations = Object.entries(await workloads.operations());
+  for (const [, run] of operations) for (let count = 0; count < warmUpCount; count++) await run();
+  const idle = await idleCheck(meter, pids);
+  const checks: Check[] = [];
+  for (const [name, run] of operations) checks.push(await operationCheck(meter, pids, name, run, idle.alone));
+  checks.push(idle);
+  // A broken meter must not look like a cost that does not grow. The nodes' timers need all four.
+  const unused = meters.filter((each) => sum(idle.alone[each].values()) < 100);
   if (unused.length > 0) throw new Error(`no ${unused.join(' or ')} were counted: check the meters in bench/counts/idle`);
-  checks.push(await idleCheck(meter, pids));
   const print = (title: string, rows: readonly (readonly unknown[])[]) =>
     console.log(`${columnsOf([[title.padEnd(40), ...meters], ...rows].map((row) => row.map(String)))}\n`);
   print(

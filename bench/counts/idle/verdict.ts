@@ -30,6 +30,14 @@ export function costOf(sites: readonly Site[], samples: readonly Sample[], stati
   return cost;
 }
 
+/** Returns `cost` plus `times` times `other`. */
+export function addCost(cost: Cost, other: Cost, times: number): Cost {
+  const all = Object.fromEntries(meters.map((meter) => [meter, new Map(cost[meter])])) as Record<Meter, Map<string, number>>;
+  for (const meter of meters)
+    for (const [name, count] of other[meter]) all[meter].set(name, (all[meter].get(name) ?? 0) + times * count);
+  return all;
+}
+
 const functionsShownMax = 8;
 
 /** Describes each meter that breaks the rule, with the functions that have grown most. Empty if the cost keeps to it. */

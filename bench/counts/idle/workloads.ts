@@ -240,8 +240,8 @@ export class Workloads {
     for (const [index, request] of [{ hello: { version: 1, credentials: { password: auth } } }, ...requests].entries()) {
       socket.send(encodeClientMessage({ ...request, requestId: index + 1 }));
       for (let isAnswered = false; !isAnswered;) {
-        const message = decodeServerMessage((await responses.next()).value[0]);
-        if (!message.ok || message.value.error) throw new Error(`a request failed: ${JSON.stringify(message)}`);
+        const message = decodeServerMessage((await responses.next()).value?.[0]);
+        if (!message.ok || message.value.body === 'error') throw new Error(`a request failed: ${JSON.stringify(message)}`);
         isAnswered = message.value.requestId === index + 1;
       }
     }
