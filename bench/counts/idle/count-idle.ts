@@ -36,8 +36,8 @@ const everySecondRule: Rule = { factor: 1.3, slack: countsOf(1000, 1000, 1 << 20
 const livenessCosts: Readonly<Record<string, Counts>> = {
   // Before a connection's heartbeat, each of its tables is checked.
   tables: countsOf(3, 0, 0, 0.05),
-  // The node asks the topic's leaders twice a second where their logs end.
-  'topics with tables': countsOf(130, 110, 6000, 0.1),
+  // The node asks the topic's leaders twice a second where their logs end. That takes 142 steps in Rust and 132 in JavaScript.
+  'topics with tables': countsOf(185, 170, 6000, 0.1),
 };
 
 /**
