@@ -18,7 +18,9 @@ export async function startMeteredCluster(options: readonly string[] = []): Prom
   const directory = await newDirectory();
   const meter = new URL(`call-meter.mjs?directory=${directory}`, import.meta.url);
   const cluster = await ProcessCluster.plan(await newDirectory(), { options });
-  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId, { env: { NODE_OPTIONS: `--import=${meter}` } })));
+  // V8 counts the calls of functions from its compile cache imprecisely.
+  const env = { NODE_OPTIONS: `--import=${meter}`, NODE_DISABLE_COMPILE_CACHE: '1' };
+  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId, { env })));
   const paths = () => readdirSync(directory).map((name) => join(directory, name));
   const reports = () => paths().map((path) => readFileSync(path, 'utf8'));
   const takeCalls = async (modules = /^ts\/gateway\/(?!metrics)/) => {
