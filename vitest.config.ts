@@ -77,7 +77,7 @@ export default defineConfig({
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),
       // Some of these use Chromium.
       project('long', [`{ts,packages,tools,bench,test}/${longTests}`], { testTimeout: 300_000 }),
-      project('browser', testsIn('test/e2e/browser'), { fileParallelism: false }),
+      project('browser', testsIn('test/e2e/browser'), { ...sharedProcesses, fileParallelism: false }),
       // These need root. Their stages run in a private mount namespace.
       project('disk', testsIn(diskTests)),
       project('disk-long', [`${diskTests}/${longTests}`], { testTimeout: 300_000 }),

@@ -67,8 +67,11 @@ beforeAll(async () => {
   });
   afterwards.push(() => nginx.kill('SIGKILL') && once(nginx, 'exit'));
   const lookup = dns.lookup as (name: string, ...rest: unknown[]) => void;
-  vi.spyOn(dns, 'lookup').mockImplementation(((name, ...rest) =>
-    lookup(name === 'app.example' ? cluster.host : name, ...rest)) as typeof lookup as never);
+  const mockedLookup = vi
+    .spyOn(dns, 'lookup')
+    .mockImplementation(((name, ...rest) =>
+      lookup(name === 'app.example' ? cluster.host : name, ...rest)) as typeof lookup as never);
+  afterwards.push(() => mockedLookup.mockRestore());
 
   await Promise.all(cluster.nodeIds.map(start));
   backend = await cluster.connect([1, 2, 3]);
@@ -122,9 +125,11 @@ test.each([
   ['Upgrade header', 19447, '/millrace', /pass on the Upgrade and Connection headers/],
 ])('a wrong %s is explained, in Node and in a page', async (_, port, path, explanation) => {
   const origin = `https://app.example:${port}`;
-  await expect(visit(origin + path, { connectTimeoutMs: 2000 })).rejects.toThrow(explanation);
   const failure = `return sdk.connect('${origin}${path}', { auth, connectTimeoutMs: 2000 }).catch(({ message }) => message)`;
-  expect(await inPage(failure, origin)).toMatch(explanation);
+  await Promise.all([
+    expect(visit(origin + path, { connectTimeoutMs: 2000 })).rejects.toThrow(explanation),
+    expect(inPage(failure, origin)).resolves.toMatch(explanation),
+  ]);
 });
 
 test("a page learns that a rewritten Host has made its origin foreign, and that another site's path is wrong", async () => {
