@@ -7,13 +7,15 @@ import { afterAll } from 'vitest';
 const root = fileURLToPath(new URL('../../target/log-tests', import.meta.url));
 const created: string[] = [];
 
-/**
- * Creates an empty directory that is removed when the test file ends. It is placed next to the build output, on a disk that
- * supports O_DIRECT.
- */
-export async function newDirectory(): Promise<string> {
+/** Creates an empty directory that the caller removes. It is placed next to the build output, on a disk that supports O_DIRECT. */
+export async function newLastingDirectory(): Promise<string> {
   await mkdir(root, { recursive: true });
-  const directory = mkdtempSync(join(root, 'd'));
+  return mkdtempSync(join(root, 'd'));
+}
+
+/** Creates an empty directory that is removed when the test file ends. */
+export async function newDirectory(): Promise<string> {
+  const directory = await newLastingDirectory();
   created.push(directory);
   return directory;
 }

@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { dirname } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
@@ -14,6 +15,7 @@ const currentMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.
  * @property {string} kafka The first Kafka listener, as host:port.
  * @property {readonly string[]} listeners All Kafka listeners.
  * @property {readonly string[]} log The log lines so far.
+ * @property {() => boolean} isRunning
  * @property {Promise<number | null>} exited Resolves with the exit code, or null if killed by a signal.
  * @property {(signal: NodeJS.Signals) => Promise<number | null>} kill
  */
@@ -21,8 +23,14 @@ const currentMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.
 /** Matches the log line of an exception that a node has survived. */
 export const containedBug = /because of a bug|a bug in Millrace|internal error in /;
 
-/** @type {Set<import('node:child_process').ChildProcess>} */
-const running = new Set();
+/**
+ * The running nodes, with their data directories.
+ * @type {Map<import('node:child_process').ChildProcess, string>}
+ */
+const running = new Map();
+
+/** @type {Set<string>} */
+const keptDirectories = new Set();
 
 /**
  * @typedef {object} ProcessOptions
@@ -66,7 +74,7 @@ export function spawnNode(
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env },
   });
-  running.add(child);
+  running.set(child, data);
   const exited = once(child, 'close').then(([code]) => {
     running.delete(child);
     return /** @type {number | null} */ (code);
@@ -123,6 +131,7 @@ export async function readyNode({ child, exited, log }) {
     kafka: kafka[0] ?? '',
     listeners: kafka,
     log,
+    isRunning: () => running.has(child),
     exited,
     kill: (signal) => {
       child.kill(signal);
@@ -131,7 +140,21 @@ export async function readyNode({ child, exited, log }) {
   };
 }
 
-/** Kills all nodes that a test left running. For `afterEach`. */
+/** Kills all nodes that a test left running, apart from the shared ones. For `afterEach`. */
 export function killAll() {
-  for (const child of running) child.kill('SIGKILL');
+  for (const [child, data] of running) if (!keptDirectories.has(dirname(data))) child.kill('SIGKILL');
+}
+
+/**
+ * Makes `killAll` spare the nodes whose data directories are in `parent`. Returns a function that kills them, and resolves once
+ * they have exited.
+ * @param {string} parent
+ */
+export function keepNodesIn(parent) {
+  keptDirectories.add(parent);
+  return async () => {
+    const children = [...running].flatMap(([child, data]) => (dirname(data) === parent ? child : []));
+    for (const child of children) child.kill('SIGKILL');
+    await Promise.all(children.map((child) => once(child, 'close')));
+  };
 }

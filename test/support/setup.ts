@@ -2,5 +2,7 @@
 
 import * as fc from 'fast-check';
 import { testSeed } from './random-runs.js';
+import { watchWorkerEnd } from './worker-end.js';
 
 fc.configureGlobal({ seed: testSeed });
+watchWorkerEnd();

@@ -3,9 +3,8 @@ import { type Client, connect, json } from '@millrace/client';
 import { type Application, type ApplicationEvent, type ApplicationOptions, serdes, start, Topology } from '@millrace/streams';
 import { afterEach } from 'vitest';
 import { newDirectory } from './directory.js';
-import { killAll, startNode } from './node-process.mjs';
-import { password, securityOptions } from './security/secured-node.js';
-import { smallInternalTopics } from './transactions.js';
+import { password } from './security/secured-node.js';
+import { sharedNode, sharedSecuredNode } from './shared-nodes.js';
 
 export const patience = { timeout: 60_000, interval: 50 };
 
@@ -20,7 +19,7 @@ export function wordCount(): Topology {
   return topology;
 }
 
-/** A node, a client, and instances of the application `app` in this process. */
+/** A shared node, a client, and instances of the application `app` in this process. */
 export class StreamsFixture {
   static readonly #open: StreamsFixture[] = [];
   readonly client: Client;
@@ -37,17 +36,13 @@ export class StreamsFixture {
         await Promise.allSettled(fixture.#applications.map((application) => application.close()));
         fixture.client.destroy();
       }
-      killAll();
     });
   }
 
   /** `topics` gives the partition count of each. */
   static async create(topics: Readonly<Record<string, number>>, isSecured = false): Promise<StreamsFixture> {
     const directory = await newDirectory();
-    const { gateway, kafka } = await startNode(join(directory, 'node'), [
-      ...smallInternalTopics,
-      ...(isSecured ? await securityOptions() : []),
-    ]);
+    const { gateway, kafka } = await (isSecured ? sharedSecuredNode() : sharedNode());
     const client = await connect(gateway, { auth: isSecured ? { username: 'admin', password } : undefined });
     const fixture = new StreamsFixture(client, gateway, kafka, join(directory, 'state'));
     StreamsFixture.#open.push(fixture);

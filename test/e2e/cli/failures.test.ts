@@ -2,18 +2,17 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 removeDirectoriesAfterwards();
-afterAll(killAll);
 
 const main = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 let env: NodeJS.ProcessEnv;
 
 beforeAll(async () => {
-  const node = await startNode(await newDirectory());
+  const node = await sharedNode();
   env = { ...process.env, MILLRACE_BOOTSTRAP: node.gateway };
 });
 

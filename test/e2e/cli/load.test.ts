@@ -5,18 +5,20 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { noFindings } from '../../../ts/load/records.js';
 import { runCommand, startCommand } from '../../support/cli/command.js';
 import { freePort } from '../../support/cli/command-wrapper.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import type { RunningNode } from '../../support/node-process.mjs';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 removeDirectoriesAfterwards();
 let [node, client, directory] = [] as unknown as [RunningNode, Client, string];
 beforeAll(async () => {
   directory = await newDirectory();
-  node = await startNode(join(directory, 'data'));
+  node = await sharedNode();
   client = await connect(node.gateway);
   await client.admin.createTopic('millrace-load-of-the-user');
 });
-afterAll(() => client.close().finally(killAll));
+afterAll(() => client.close());
 
 const topicNames = async () => (await client.admin.listTopics()).map(({ name }) => name).filter((name) => !name.startsWith('__'));
 const brief = ['load', '--rate', '200', '--duration', '1', '--warmup', '0', '--record-size', '100', '--threads', '1', '--json'];
@@ -39,7 +41,7 @@ test('both protocols measure and check every record, a threshold sets the exit c
     return join(directory, `${index}.json`);
   });
   expect(readFileSync(page, 'utf8')).toMatch(/Load test: &lt;b&gt;.*Latency by percentile/s);
-  const comparison = await runCommand(['load', 'compare', ...files, '--html', compared]);
+  const comparison = await runInProcess(['load', 'compare', ...files, '--html', compared]);
   expect(comparison).toMatchObject({ status: 0, stdout: expect.stringContaining('different durability guarantees') });
   expect(readFileSync(compared, 'utf8')).toContain('Millrace, Kafka protocol');
   expect(await topicNames()).toEqual(['millrace-load-of-the-user']);

@@ -1,12 +1,8 @@
 import { type Client, connect, defineTopic } from '@millrace/client';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import { commandsAt, jsonLinesOf, linesOf } from '../../support/cli/command.js';
 import { runInProcess } from '../../support/cli/in-process.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { sharedNode } from '../../support/shared-nodes.js';
 
 let cli: ReturnType<typeof commandsAt>;
 /** Runs commands as processes, for the tests whose data must pass through real pipes. */
@@ -14,7 +10,7 @@ let piped: ReturnType<typeof commandsAt>;
 let client: Client;
 
 beforeAll(async () => {
-  const node = await startNode(await newDirectory());
+  const node = await sharedNode();
   cli = commandsAt(node.gateway, [], runInProcess);
   piped = commandsAt(node.gateway);
   client = await connect(node.gateway);

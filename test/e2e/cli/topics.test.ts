@@ -156,8 +156,3 @@ test('cluster status describes the cluster and the responding node', async () =>
   expect(page).toContain(`cluster ${status.clusterId}:`);
   expect(page).toMatch(/node 1 +ready/);
 });
-
-test('creates a compacted topic without a warning', async () => {
-  const { status, stderr } = await cli.run(['topic', 'create', 'latest', '--config', 'cleanup.policy=compact']);
-  expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-});

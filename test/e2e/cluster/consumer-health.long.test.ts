@@ -8,7 +8,8 @@ import { client, cluster, fill, kafka, numbers, shareCluster } from './queue-clu
 
 removeDirectoriesAfterwards();
 
-shareCluster();
+// The health of a shared cluster would include the problems of earlier files.
+shareCluster([]);
 
 const patience = { timeout: 60_000, interval: 200 };
 const health = () => client.admin.describeHealth();

@@ -2,23 +2,18 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { connect, type Table, text } from '@millrace/client';
 import { decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll } from '../../support/node-process.mjs';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { sharedCluster } from '../../support/shared-nodes.js';
 
 const patience = { timeout: 30_000 };
 
 test('a stopping node refuses connections, and serves its tables until each client has a new connection', async () => {
-  const cluster = await ProcessCluster.start(await newDirectory());
+  const cluster = await sharedCluster();
   const [first = '', ...others] = cluster.gateways;
   const backend = await connect(others);
   onTestFinished(() => backend.destroy());
-  await backend.admin.createTopic('t', { partitions: 3, replicationFactor: 3 });
+  await backend.admin.createTopic('t', { partitions: 3, replicationFactor: 3, configs: { 'retention.ms': '-1' } });
   const producer = backend.producer();
   const gaps: number[] = [];
   const tables: Table<string, string | null>[] = [];

@@ -5,6 +5,7 @@ import { type Client, connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import {
@@ -93,7 +94,9 @@ test('the first read by key has every replica indexed, and the index counts in t
     const keyIndexSize = indexFiles(cluster.dataOf(leader), topicId).reduce((sum, path) => sum + statSync(path).size, 0);
     expect(await usage()).toMatchObject({ size: size + keyIndexSize, keyIndexSize });
   }, patience);
-  expect(await commandsAt(cluster.node(outsider).gateway).out(['topic', 'describe', 't'])).toContain('the key index is on');
+  expect(await commandsAt(cluster.node(outsider).gateway, [], runInProcess).out(['topic', 'describe', 't'])).toContain(
+    'the key index is on',
+  );
   await expectCheapReads();
 });
 

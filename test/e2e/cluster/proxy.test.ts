@@ -1,18 +1,14 @@
 import { connect, text } from '@millrace/client';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beforeAll, expect, test } from 'vitest';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
-import { killAll } from '../../support/node-process.mjs';
-import { partitions, poll, startCluster } from './proxied-load.js';
+import { sharedCluster } from '../../support/shared-nodes.js';
+import { partitions, poll } from './proxied-load.js';
 import { SdkLoad } from './sdk-load.js';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
 
 let cluster: ProcessCluster;
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await sharedCluster();
 });
 
 const api = (nodeId: number, path: string) => `http://${cluster.addressesOf(nodeId).gateway}/api/v1/topics${path}`;

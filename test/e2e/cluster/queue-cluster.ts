@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect } from 'vitest';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { KafkaCluster } from '../../support/kafka/cluster.js';
 import { killAll } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
+import { sharedCluster, sharedClusterOptions } from '../../support/shared-nodes.js';
 
 export let kafka: KafkaCluster;
 export let cluster: ProcessCluster;
@@ -21,10 +21,12 @@ export async function connectTo(...nodeIds: number[]): Promise<Client> {
   return connected;
 }
 
-/** Starts three nodes for the test file, and closes their clients at its end. */
-export function shareCluster(options: readonly string[] = []): void {
+/** Gets three nodes for the test file, and closes their clients at its end. With `options`, they are not the shared ones. */
+export function shareCluster(options?: readonly string[]): void {
   beforeAll(async () => {
-    kafka = await KafkaCluster.start([...smallInternalTopics, ...options, '--group-share-min-record-lock-duration-ms', '100']);
+    kafka = await (options === undefined
+      ? KafkaCluster.connect(await sharedCluster())
+      : KafkaCluster.start([...sharedClusterOptions, ...options]));
     cluster = kafka.processes;
     client = await connectTo(1);
   }, 60_000);

@@ -7,7 +7,7 @@ import type { AcknowledgedRange, ClientMessage } from '@millrace/protocol/proto/
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { openClient, outcomeOf } from '../../support/groups/websocket-member.js';
 import {
   client,
@@ -26,8 +26,6 @@ import {
 } from './queue-cluster.js';
 
 // Each test has a topic and a group of the same name. queues.long.test.ts stops and kills nodes.
-
-removeDirectoriesAfterwards();
 
 shareCluster();
 
@@ -122,7 +120,7 @@ test('a postponed job outlasts its worker, does not hold up later jobs, and is s
   const other = queueOf(client, 'later');
   expect([(await next(other)).value, (await next(other)).value].sort()).toEqual(['149', '150']);
   await kafka.untilMetadataApplied();
-  expect(await commandsAt(cluster.gateways.join()).out(['group', 'describe', 'later'])).toMatch(
+  expect(await commandsAt(cluster.gateways.join(), [], runInProcess).out(['group', 'describe', 'later'])).toMatch(
     /lag 151, dead-letter topic dlq\.later, .* postponed +archiving\nlater +0 +0 +151 +151 +\w+ +149 +0\n/s,
   );
   await other.close();

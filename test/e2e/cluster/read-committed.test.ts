@@ -12,12 +12,11 @@ import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { recordsIn } from '../../support/gateway/transactional-batches.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { killAll } from '../../support/node-process.mjs';
+import { sharedCluster } from '../../support/shared-nodes.js';
 
 // Committed reads and transactional offsets on three real nodes. The tests share one cluster and run in order. Node 1 leads
 // the topic and coordinates the group until the last test kills it.
@@ -28,13 +27,11 @@ let topicId: TopicId;
 let groupId: string;
 const clients: Client[] = [];
 
-removeDirectoriesAfterwards();
 afterAll(async () => {
   for (const client of clients) client.close();
-  await killAll();
 });
 beforeAll(async () => {
-  cluster = await KafkaCluster.start(['--offsets-topic-num-partitions', '3', '--transaction-state-log-num-partitions', '3']);
+  cluster = await KafkaCluster.connect(await sharedCluster());
   ({ topicId } = await cluster.createTopic(topic, [1, 2, 3]));
   groupId = await cluster.groupCoordinatedBy(1, 'group');
 });

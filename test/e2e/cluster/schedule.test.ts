@@ -1,12 +1,10 @@
 import { defineTopic, text } from '@millrace/client';
 import { expect, onTestFinished, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { client, cluster, connectTo, fill, kafka, next, numbers, patience, queueOf, shareCluster } from './queue-cluster.js';
 
 // Jobs that are due later, on three nodes. Each test has a topic and a group of the same name.
-
-removeDirectoriesAfterwards();
 
 shareCluster();
 
@@ -141,7 +139,7 @@ test('a topic that is created again has none of the jobs of its predecessor', as
 
 test('the job commands schedule, list and cancel, and group describe counts the jobs', async () => {
   await fill('cli', numbers(4));
-  const cli = commandsAt(cluster.addressesOf(2).gateway);
+  const cli = commandsAt(cluster.addressesOf(2).gateway, [], runInProcess);
   const schedule = ['job', 'schedule', 'cli', 'later', '--id', 'a', '--at', '2100-01-01T00:00:00Z'];
   expect(await cli.out(schedule)).toBe('scheduled a for 2100-01-01T00:00:00.000Z\n');
   const queue = queueOf(client, 'cli', { deadLetterTopic: 'dlq.cli' });

@@ -1,6 +1,7 @@
 import { type Client, connect, text } from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
@@ -19,7 +20,7 @@ const patience = { timeout: 20_000 };
 beforeAll(async () => {
   cluster = await ProcessCluster.start(await newDirectory(), { optionsOf: (nodeId) => ['--rack', `r${nodeId}`] });
   client = await connect(cluster.gateways);
-  cli = commandsAt(cluster.gateways.join(','));
+  cli = commandsAt(cluster.gateways.join(','), [], runInProcess);
 }, 60_000);
 
 afterAll(async () => {

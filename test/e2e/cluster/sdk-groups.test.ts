@@ -2,14 +2,12 @@ import { type Client, connect, type GroupConsumer, type GroupConsumerOptions, te
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
 import { commandsAt, linesOf } from '../../support/cli/command.js';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
+import { runInProcess } from '../../support/cli/in-process.js';
+import type { ProcessCluster } from '../../support/cluster-process.mjs';
+import { openClient } from '../../support/groups/websocket-member.js';
+import { sharedCluster } from '../../support/shared-nodes.js';
 
 // Consumer groups through the SDK and the CLI, on three nodes. The last test kills one of them.
-
-removeDirectoriesAfterwards();
 
 let cluster: ProcessCluster;
 /** Each is connected to a different node. */
@@ -17,14 +15,11 @@ let clients: readonly [Client, Client, Client];
 const patience = { timeout: 30_000, interval: 5 };
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(await newDirectory(), { options: smallInternalTopics });
+  cluster = await sharedCluster();
   clients = (await Promise.all(cluster.gateways.map((gateway) => connect(gateway)))) as [Client, Client, Client];
 }, 60_000);
 
-afterAll(async () => {
-  await Promise.all(clients?.map((client) => client.destroy()) ?? []);
-  killAll();
-});
+afterAll(() => Promise.all(clients?.map((client) => client.destroy()) ?? []));
 
 /** Creates a topic, and returns a function that appends numbers to its partitions in turn, and returns all numbers so far. */
 async function numbersTopic(topic: string, partitions: number, client = clients[0]) {
@@ -92,6 +87,13 @@ test('the partitions of a member whose connection closes move at once, and a sta
   const after = join(clients[2], 'moving', [], { groupInstanceId: 'i' });
   await after.owns(2);
   expect([after.consumer.assignment(), staying.events]).toEqual([assignment, events]);
+
+  // A static member outlasts its consumer, and would keep the next file from using this cluster.
+  const { memberId } = after.consumer;
+  await Promise.all([staying.consumer.close(), after.consumer.close()]);
+  const socket = await openClient(cluster.addressesOf(1).gateway);
+  await socket.request({ leaveGroup: { groupId: 'moving', memberId } });
+  socket.close();
 });
 
 test('another member takes over from a stuck one, which joins again when its loop continues', async () => {
@@ -159,7 +161,7 @@ test('the coordinator rejects the transaction of a former owner, so each record 
     await consumer.close();
   };
   const slow = await connect(cluster.gateways[1], { closeTimeoutMs: 0 });
-  const zombie = copyOneBatch(slow, 'slow', async (consumer) => {
+  const zombie = copyOneBatch(slow, 'zombie', async (consumer) => {
     await consumer.close();
     await copyOneBatch(clients[2], 'successor');
   });
@@ -175,7 +177,15 @@ test('consume --group continues exactly after the last record that the previous 
   const numbers = await (await numbersTopic('printed', 2))(10);
   const consume = async (...args: readonly string[]) =>
     linesOf(
-      await commandsAt(cluster.gateways[1] ?? '').out(['consume', 'printed', '--group', 'cli', '--from', 'beginning', ...args]),
+      await commandsAt(cluster.gateways[1] ?? '', [], runInProcess).out([
+        'consume',
+        'printed',
+        '--group',
+        'cli',
+        '--from',
+        'beginning',
+        ...args,
+      ]),
     );
   const first = await consume('--max', '7');
   const rest = await consume('--idle-exit', '0.05');

@@ -2,29 +2,24 @@ import { type Client, connect, type Isolation, ProducerFencedError, text } from 
 import { read } from '@millrace/client/low-level';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
-import { ProcessCluster } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll } from '../../support/node-process.mjs';
-import { holdOpen, smallInternalTopics } from '../../support/transactions.js';
+import { runInProcess } from '../../support/cli/in-process.js';
+import type { ProcessCluster } from '../../support/cluster-process.mjs';
+import { sharedCluster } from '../../support/shared-nodes.js';
+import { holdOpen } from '../../support/transactions.js';
 
 // Transactions and tables through the SDK, REST and the CLI, on three nodes. sdk-transactions.long.test.ts kills nodes.
-
-removeDirectoriesAfterwards();
 
 let cluster: ProcessCluster;
 let client: Client;
 let cli: ReturnType<typeof commandsAt>;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(await newDirectory(), { options: smallInternalTopics });
+  cluster = await sharedCluster();
   client = await connect(cluster.gateways);
-  cli = commandsAt(cluster.gateways.join(','));
+  cli = commandsAt(cluster.gateways.join(','), [], runInProcess);
 }, 60_000);
 
-afterAll(async () => {
-  await client?.destroy();
-  killAll();
-});
+afterAll(() => client?.destroy());
 
 /** The values of all three partitions, sorted. */
 async function valuesOf(topic: string, isolation?: Isolation): Promise<readonly (string | null)[]> {

@@ -7,22 +7,20 @@ import { describeProducers, listTransactions } from '@millrace/protocol/kafka/sc
 import { addOffsetsToTxn, addPartitionsToTxn, endTxn, writeTxnMarkers } from '@millrace/protocol/kafka/schema/transactions';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { beforeAll, describe, expect, test } from 'vitest';
+import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { errorName, type Flow, RawProducer, readCommitted, type Target } from '../../support/kafka/transactions.js';
-import { killAll } from '../../support/node-process.mjs';
+import { sharedCluster } from '../../support/shared-nodes.js';
 
 // Transactions on three real nodes, with raw Kafka requests. The tests share one cluster and run in order.
 
 let cluster: KafkaCluster;
 let namesCount = 0;
 
-removeDirectoriesAfterwards();
-afterAll(killAll);
 beforeAll(async () => {
-  cluster = await KafkaCluster.start(['--transaction-state-log-num-partitions', '6', '--offsets-topic-num-partitions', '1']);
+  cluster = await KafkaCluster.connect(await sharedCluster());
 });
 
 const flows: readonly Flow[] = ['classic', 'KIP-890'];
@@ -194,7 +192,10 @@ test('admin requests show an open transaction, and WriteTxnMarkers can abort it 
     const added = await cluster.request(coordinator, addOffsetsToTxn, { transactionalId, ...identity, groupId: 'g' });
     expect(added.errorCode).toBe(0);
   });
-  const topics = [target.name, other.name, '__consumer_offsets'].map((topic) => ({ topic, partitions: [0] }));
+  const topics = [
+    ...[target, other].map(({ name }) => ({ topic: name, partitions: [0] })),
+    { topic: '__consumer_offsets', partitions: [partitionOfGroup('g', 3)] },
+  ];
   expect(await producer.describe()).toMatchObject({
     ...identity,
     transactionState: 'Ongoing',
@@ -312,6 +313,7 @@ describe('a request that arrives on a connection which its client has replaced',
     await expect(abandoned.request(offsetCommit, 9, commitOf(10))).rejects.toThrow('the connection is closed');
     const { topics } = await cluster.request(nodeId, offsetFetch, { groupId, topics: [{ name, partitionIndexes: [0] }] }, 7);
     expect(topics[0]?.partitions[0]?.committedOffset).toBe(20);
+    await cluster.request(nodeId, consumerGroupHeartbeat, { groupId, memberId, memberEpoch: -1 });
   });
 });
 

@@ -4,6 +4,7 @@ import { type Client, connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
@@ -58,7 +59,7 @@ test('with every codec and on every shard, exactly the last record of each key s
   };
   await Promise.all(codecs.map(check));
   expect(await metric('removed_records_total')).toBe(5 * 201);
-  const described = await commandsAt(node.gateway).out(['topic', 'describe', 'codecs']);
+  const described = await commandsAt(node.gateway, [], runInProcess).out(['topic', 'describe', 'codecs']);
   expect(described).toMatch(/compacted to +uncompacted\n.* 301 +0 B\n/);
 });
 

@@ -4,8 +4,7 @@ import { type Client, connect } from '@millrace/client';
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../../support/connect.js';
 import { newDirectory } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 export const secret = 'correct-horse-battery';
 
@@ -14,11 +13,11 @@ export let client: Client;
 export let worker: RunningWorker;
 export let directory: string;
 
-/** Starts one node and one Connect worker for the test file. */
+/** Starts one Connect worker for the test file, on the shared node. */
 export function shareWorker(): void {
   beforeAll(async () => {
     directory = await newDirectory();
-    ({ gateway } = await startNode(await newDirectory(), ['--shards', '2', ...smallInternalTopics]));
+    ({ gateway } = await sharedNode());
     client = await connect(gateway);
     const args = ['--plugin', testPlugin, '--allow-path', directory, '--allow-env', 'DB_*', '--allow-host', '127.0.0.1'];
     worker = await startWorker(gateway, { args, env: { DB_PASSWORD: secret } });
@@ -29,7 +28,6 @@ export function shareWorker(): void {
   afterAll(async () => {
     await client.destroy();
     killWorkers();
-    killAll();
   });
 }
 

@@ -7,6 +7,7 @@ import { adminClient } from '@millrace/client/admin';
 import { ConnectorAdmin, ConnectorRequestError } from '@millrace/connect/admin';
 import { expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { committedRecords, type RunningWorker, testPlugin } from '../../support/connect.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import {
@@ -284,7 +285,7 @@ test("connectors can neither read nor write the workers' own topics", async () =
 });
 
 test('the CLI creates and lists connectors through the topics', async () => {
-  const { out } = commandsAt(gateway);
+  const { out } = commandsAt(gateway, [], runInProcess);
   await out(['connector', 'create', 'from-cli', '--class', 'list-source', '-c', 'topic=t']);
   expect(await out(['connector', 'list'])).toMatch(/^from-cli +list-source /m);
 });

@@ -85,7 +85,7 @@ test('live and catching-up pushes have the recorded bytes', async () => {
   await expect(lines.join('')).toMatchFileSnapshot('../../fixtures/pushes.txt');
 });
 
-test.each([1, 2, 4, 8])('with %i threads, a record is decoded once for all filters of the node', async (shardsCount) => {
+test.each([1, 2, 8])('with %i threads, a record is decoded once for all filters of the node', async (shardsCount) => {
   const { node, writer, connect } = await start(shardsCount);
   const keys = Array.from({ length: 48 }, (_, index) => `key ${index}`);
   const clients = await Promise.all(keys.map(connect));

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -15,7 +15,7 @@ let gateway: string;
 let client: Client;
 
 beforeAll(async () => {
-  ({ gateway } = await startNode(await newDirectory(), smallInternalTopics));
+  ({ gateway } = await sharedNode());
   client = await connect(gateway);
 });
 afterAll(() => client.close());

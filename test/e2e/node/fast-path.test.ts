@@ -46,9 +46,10 @@ let variants: Variants;
 /** The same pair of nodes, with two data threads each. */
 let twoShardVariants: Variants;
 beforeAll(async () => {
-  const open = async (shards: string, path: RequestPath): Promise<Variant> => {
+  const open = async (shards: string, path: RequestPath, { isRestarted = false } = {}): Promise<Variant> => {
     const data = join(await newDirectory(), 'data');
-    const creating = await startNode(data, ['--shards', shards]);
+    const start = () => startNode(data, ['--shards', shards], onPath(path));
+    let node = await start();
     const wanted = Object.entries(topics).map(([name, configs]) => ({
       name,
       numPartitions: partitionsCount,
@@ -56,16 +57,19 @@ beforeAll(async () => {
       assignments: [],
       configs: Object.entries(configs).map(([key, value]) => ({ name: key, value })),
     }));
-    await (await KafkaSocket.open(creating.kafka)).request(createTopics, 7, { topics: wanted });
-    // The restart raises the leader epochs to 1, so that a request can have an older one.
-    await creating.kill('SIGKILL');
-    const node = await startNode(data, ['--shards', shards], onPath(path));
+    await (await KafkaSocket.open(node.kafka)).request(createTopics, 7, { topics: wanted });
+    if (isRestarted) {
+      await node.kill('SIGKILL');
+      node = await start();
+    }
     const client = await KafkaSocket.open(node.kafka);
     const known = await client.request(metadata, 12, { topics: null });
     return { node, client, topicIds: new Map(known.topics.map(({ name, topicId }) => [name ?? '', topicId])) };
   };
-  variants = [await open('1', 'fast'), await open('1', 'slow')];
-  twoShardVariants = [await open('2', 'fast'), await open('2', 'slow')];
+  // The restart raises the leader epochs to 1, so that a request can have an older one.
+  const restarted = { isRestarted: true };
+  variants = await Promise.all([open('1', 'fast', restarted), open('1', 'slow', restarted)]);
+  twoShardVariants = await Promise.all([open('2', 'fast'), open('2', 'slow')]);
 });
 afterAll(killAll);
 

@@ -1,4 +1,3 @@
-import { join } from 'node:path';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -9,6 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { sharedNode } from '../../support/shared-nodes.js';
 import { batchOf } from '../../support/store.js';
 
 // Tests incremental fetch sessions on a real node with raw requests, covering details that third-party clients hide.
@@ -24,12 +24,8 @@ const code = (name: keyof typeof kafkaErrors) => kafkaErrors[name].code;
 let node: RunningNode;
 
 beforeAll(async () => {
-  node = await newNode();
+  node = await sharedNode();
 });
-
-async function newNode(options: readonly string[] = []): Promise<RunningNode> {
-  return startNode(join(await newDirectory(), 'data'), ['--shards', '3', ...options]);
-}
 
 async function withTopic(name: string, on = node) {
   const client = await KafkaSocket.open(on.kafka);
@@ -110,7 +106,7 @@ test.each([7, 11, 13, 18])(
 );
 
 test('with no session cache slots, every fetch is a full fetch without a session', async () => {
-  const closed = await newNode(['--max-incremental-fetch-session-cache-slots', '0']);
+  const closed = await startNode(await newDirectory(), ['--max-incremental-fetch-session-cache-slots', '0']);
   const { client } = await withTopic('t', closed);
   const topics = [{ topic: 't', partitions: partitionsAt(fromStart) }];
   expect(await sendFetch(client, 12, { sessionEpoch: 0, topics })).toMatchObject({ errorCode: 0, sessionId: 0 });

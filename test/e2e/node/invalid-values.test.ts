@@ -4,21 +4,16 @@ import * as lowLevel from '@millrace/client/low-level';
 import { schemaRegistry } from '@millrace/client/registry';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { patience } from '../../support/history.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 // Every reader, on topics in which some values are invalid. test/integration/sdk/group-consumer.test.ts has a group's commits.
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
 
 let gateway: string;
 let client: Client;
 
 beforeAll(async () => {
-  ({ gateway } = await startNode(await newDirectory(), smallInternalTopics));
+  ({ gateway } = await sharedNode());
   client = await connect(gateway);
 });
 afterAll(() => client.close());

@@ -1,16 +1,8 @@
-import {
-  type Client,
-  type ConsumerRecord,
-  connect,
-  defineTopic,
-  type HistoryOptions,
-  RecordError,
-  type RecordFilter,
-} from '@millrace/client';
-import { rethrow } from '@millrace/client/internal/core/invalid-records';
+import { type Client, type ConsumerRecord, connect, type HistoryOptions, type RecordFilter } from '@millrace/client';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, linesOf } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { eagerCleaner, eagerCompaction } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { asText, consumeToEnd, merged, openStream, patience, placesOf, type Text } from '../../support/history.js';
@@ -24,7 +16,7 @@ removeDirectoriesAfterwards();
 beforeAll(async () => {
   const { gateway } = await startNode(await newDirectory(), eagerCleaner);
   client = await connect(gateway);
-  cli = commandsAt(gateway);
+  cli = commandsAt(gateway, [], runInProcess);
 });
 afterAll(async () => {
   await client.destroy();
@@ -204,19 +196,4 @@ test('--from -N counts the records that match, in the whole topic', async () => 
     ['14', '16', '18'],
     ['15', '17', '19'],
   ]);
-});
-
-test('a value that cannot be deserialized goes to onError, which can fail its page, and a conditional write replaces it', async () => {
-  const topic = defineTopic<number>('with-invalid', { kind: 'state', partitions: 1 });
-  await client.admin.ensureTopic(topic);
-  const producer = client.producer();
-  for (const [key, value] of Object.entries({ a: '1', b: '{', c: '3' })) await producer.send({ topic: topic.name, key, value });
-  await expect(client.history(topic, { onError: rethrow })).rejects.toThrow(RecordError);
-  const errors: RecordError[] = [];
-  const { records } = await client.history(topic, { onError: (error) => errors.push(error) });
-  expect([records.map(({ value }) => value), errors.map(({ offset }) => offset)]).toEqual([[1, 3], [1]]);
-
-  const error: RecordError = await client.update(topic, 'b', () => 2).catch((thrown) => thrown);
-  await producer.send({ topic, key: 'b', value: 2, ifOffset: error.offset });
-  expect((await client.update(topic, 'b', (old = 0) => old + 1))?.value).toBe(3);
 });

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { connect } from '@millrace/client';
 import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
 
@@ -44,7 +45,7 @@ test('reports readiness on stdout and in node.json, keeps a second node out of i
 
 test('the log level can be changed at run time on all threads', async () => {
   const node = await startNode(await newDirectory(), ['--shards', '2']);
-  const { run, out } = commandsAt(node.gateway);
+  const { run, out } = commandsAt(node.gateway, [], runInProcess);
   const logged = (text: string) => node.log.map((line) => JSON.parse(line)).filter(({ msg }) => msg === text);
   /** Opens several connections, so that both threads get some. */
   const connectSome = async () => {
@@ -106,6 +107,6 @@ test('a node bound to all addresses accepts its advertised host names and report
   for (const host of [`broker.example:${port}`, 'other.example', '10.1.2.3'])
     expect(await responseFor(host)).toMatchObject({ status: 200 });
   expect(await responseFor('evil.example')).toEqual({ status: 403, text: expect.stringContaining('gateway-advertised') });
-  const { nodes } = JSON.parse(await commandsAt(`127.0.0.1:${port}`).out(['cluster', 'status', '--json']));
+  const { nodes } = JSON.parse(await commandsAt(`127.0.0.1:${port}`, [], runInProcess).out(['cluster', 'status', '--json']));
   expect(nodes).toMatchObject([{ nodeId: 1, gateway: `broker.example:${port}`, kafka: [node.kafka] }]);
 });

@@ -1,13 +1,9 @@
 import { connect, defineTopic } from '@millrace/client';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { expect, onTestFinished, test } from 'vitest';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 test('200 concurrent REST clients all get their records, also from compressed batches', async () => {
-  const node = await startNode(await newDirectory(), ['--shards', '2']);
+  const node = await sharedNode();
   const [client, topic] = [await connect(node.gateway), defineTopic('rows', { kind: 'state', partitions: 1 })];
   onTestFinished(() => client.destroy());
   await client.admin.ensureTopic(topic);

@@ -1,22 +1,20 @@
 import { connect } from '@millrace/client';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { expect, onTestFinished, test } from 'vitest';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { metricsOf, totalOf } from '../../support/metrics.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { expectValidationOnEveryPath, validatedConfigs } from '../../support/registry/schema-validation.js';
-import { smallInternalTopics } from '../../support/transactions.js';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { sharedNode } from '../../support/shared-nodes.js';
 
 test("every produce path accepts only IDs that are registered under the topic's subject", async () => {
-  const node = await startNode(await newDirectory(), smallInternalTopics);
+  const node = await sharedNode();
   const client = await connect(node.url);
   onTestFinished(() => client.destroy());
   const kafka = await KafkaSocket.open(node.kafka);
   onTestFinished(() => kafka.close());
   await client.admin.createTopic('validated', { partitions: 1, configs: validatedConfigs });
+  const invalidCount = async () =>
+    totalOf('millrace_gateway_schema_validations_total', await currentMetricsOf(node.url), 'result="invalid"');
+  const before = await invalidCount();
   await expectValidationOnEveryPath(node.url, client, kafka);
-  expect(totalOf('millrace_gateway_schema_validations_total', await metricsOf(node.url), 'result="invalid"')).toBe(12);
+  expect((await invalidCount()) - before).toBe(12);
 });

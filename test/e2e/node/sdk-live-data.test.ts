@@ -2,26 +2,25 @@ import { type Client, type Consumer, type ConsumerOptions, connect, json, text }
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { runInProcess } from '../../support/cli/in-process.js';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 let link: Awaited<ReturnType<typeof startSlowLink>>;
+let gateway: string;
 let cli: ReturnType<typeof commandsAt>;
 /** The reader is connected through `link`, which counts its bytes and connections. */
 let reader: Client;
 let writer: Client;
 
-removeDirectoriesAfterwards();
 beforeAll(async () => {
-  const { gateway } = await startNode(await newDirectory());
+  ({ gateway } = await sharedNode());
   link = await startSlowLink(gateway);
-  cli = commandsAt(gateway);
+  cli = commandsAt(gateway, [], runInProcess);
   [reader, writer] = await Promise.all([connect(link.address), connect(gateway)]);
 });
 afterAll(async () => {
   await Promise.all([reader.close(), writer.close()]);
   link.close();
-  await killAll();
 });
 
 type Text = string | null;
@@ -230,7 +229,7 @@ test('millrace consume, table and get select by key, and --idle-exit ends while 
   const writing = setInterval(() => void write('busy=1'), 5);
   const fromStart = ['consume', 'cli', '--from', 'beginning'];
   const [idle, byHeader, table, value, record, deleted, inGroup] = await Promise.all([
-    cli.out([...fromStart, '--key', 'a', '--key-prefix', 'user:', '--idle-exit', '0.1']),
+    commandsAt(gateway).out([...fromStart, '--key', 'a', '--key-prefix', 'user:', '--idle-exit', '0.1']),
     cli.out([...fromStart, '--header', 'region=eu', '--max', '2']),
     cli.out(['table', 'cli', '--key', 'a', '--key', 'b']),
     cli.out(['get', 'cli', 'a']),

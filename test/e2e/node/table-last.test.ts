@@ -3,14 +3,10 @@ import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { commandsAt } from '../../support/cli/command.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { randomRuns } from '../../support/random-runs.js';
 import { logIn } from '../../support/security/web-clients.js';
-import { smallInternalTopics } from '../../support/transactions.js';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { sharedNode } from '../../support/shared-nodes.js';
 
 const asText = { valueDeserializer: text.deserialize };
 const partitions = 3;
@@ -38,7 +34,7 @@ describe.each([
   let topicsCount = 0;
 
   beforeAll(async () => {
-    ({ gateway } = await startNode(await newDirectory(), [...smallInternalTopics, ...options]));
+    ({ gateway } = await sharedNode(options));
     link = await startSlowLink(gateway);
     [reader, writer] = await Promise.all([connect(link.address, { reconnect: { maxMs: 50 } }), connect(gateway)]);
   });
@@ -119,7 +115,7 @@ describe.each([
   test('is printed by the command in the same order', async () => {
     await writer.admin.createTopic('printed', { partitions: 1 });
     for (const key of ['a', 'c', 'b']) await writer.producer().send({ topic: 'printed', key, value: '1' });
-    const stdout = await commandsAt(gateway).out(['table', 'printed', '--last', '2']);
+    const stdout = await commandsAt(gateway, [], runInProcess).out(['table', 'printed', '--last', '2']);
     expect(stdout).toBe('c\t1\nb\t1\n');
   });
 

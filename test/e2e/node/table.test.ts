@@ -2,12 +2,7 @@ import { gzipSync } from 'node:zlib';
 import { type Client, connect, json, text } from '@millrace/client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { sharedNode } from '../../support/shared-nodes.js';
 
 const asText = { valueDeserializer: text.deserialize };
 const patience = { timeout: 30_000 };
@@ -23,7 +18,7 @@ describe.each([
   let writer: Client;
 
   beforeAll(async () => {
-    const { gateway } = await startNode(await newDirectory(), [...smallInternalTopics, ...options]);
+    const { gateway } = await sharedNode(options);
     link = await startSlowLink(gateway);
     [reader, writer] = await Promise.all([connect(link.address), connect(gateway)]);
   });

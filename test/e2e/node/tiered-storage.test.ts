@@ -1,6 +1,7 @@
 import { type Client, connect } from '@millrace/client';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';
@@ -49,7 +50,7 @@ test('without the bucket, records stay on disk and the node says why, while Dele
     expect(totalOf('millrace_tier_upload_lag_bytes', metrics)).toBe(4 * 69);
   });
   expect(await usage()).toMatchObject({ logStartOffset: 0, segments: 5 });
-  expect(await commandsAt(node.gateway).out(['topic', 'describe', topic])).toMatch(
+  expect(await commandsAt(node.gateway, [], runInProcess).out(['topic', 'describe', topic])).toMatch(
     /local size +local start +remote size +upload lag\n.* 345 B +0 +0 B +276 B\n/,
   );
   await client.admin.deleteRecords(topic, 0, 2);

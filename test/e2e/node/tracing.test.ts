@@ -1,19 +1,14 @@
 import { type ConnectOptions, connect } from '@millrace/client';
 import { propagation, SpanKind, SpanStatusCode } from '@opentelemetry/api';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { committedRecords } from '../../support/connect.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { sharedNode } from '../../support/shared-nodes.js';
 import { startTracing } from '../../support/tracing.js';
-import { smallInternalTopics } from '../../support/transactions.js';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
 
 let gateway: string;
 
 beforeAll(async () => {
-  ({ gateway } = await startNode(await newDirectory(), smallInternalTopics));
+  ({ gateway } = await sharedNode());
 });
 
 async function connected(options?: ConnectOptions) {

@@ -12,6 +12,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { freeze } from '../../support/freeze.js';
 import { asText, consumeToEnd, merged, openStream, placesOf, type Text } from '../../support/history.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { sharedNode } from '../../support/shared-nodes.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -20,13 +21,13 @@ const patience = { timeout: 30_000, interval: 20 };
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 
 describe.each([
-  ['enough', []],
-  ['little', ['--latest-values-memory', '64KiB']],
-])('with %s memory', (memory, options) => {
+  ['enough', () => sharedNode()],
+  ['little', async () => startNode(await newDirectory(), ['--shards', '2', '--latest-values-memory', '64KiB'])],
+])('with %s memory', (memory, start) => {
   let node: RunningNode;
   let client: Client;
   beforeAll(async () => {
-    node = await startNode(await newDirectory(), ['--shards', '2', ...options]);
+    node = await start();
     client = await connect(node.gateway);
     return () => client.destroy();
   });

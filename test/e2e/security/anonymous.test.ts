@@ -9,6 +9,7 @@ import { aclOf, errorsIn } from '../../support/security/kafka-acls.js';
 import { produceTo } from '../../support/security/kafka-cases.js';
 import { startSecuredNode } from '../../support/security/secured-node.js';
 import { batchWith, errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
+import { sharedSecuredNode } from '../../support/shared-nodes.js';
 
 removeDirectoriesAfterwards();
 afterEach(killAll);
@@ -19,10 +20,10 @@ const subscribeTo = (topic: string) => ({ subscribe: { subscriptionId: 1, topic,
 const forAllUsers = aclOf('topic', 'orders', 'all', { principal: 'User:*' });
 
 test.for([
-  { rule: 'an ACL for User:*', options: [], acls: [forAllUsers] },
-  { rule: 'allow.everyone.if.no.acl.found', options: ['--allow-everyone-if-no-acl-found'], acls: [] },
-])('$rule covers clients without a login on a Kafka listener, but never on the gateway', async ({ options, acls }) => {
-  const node = await startSecuredNode(options);
+  { rule: 'an ACL for User:*', start: () => sharedSecuredNode(), acls: [forAllUsers] },
+  { rule: 'allow.everyone.if.no.acl.found', start: () => startSecuredNode(['--allow-everyone-if-no-acl-found']), acls: [] },
+])('$rule covers clients without a login on a Kafka listener, but never on the gateway', async ({ start, acls }) => {
+  const node = await start();
   const client = await connect(node.gateway, { auth: userAuth('admin') });
   onTestFinished(() => client.destroy());
   const { admin } = client;

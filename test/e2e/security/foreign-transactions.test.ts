@@ -3,21 +3,18 @@ import { initProducerId, txnOffsetCommit } from '@millrace/protocol/kafka/schema
 import { stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits, layout } from '@millrace/protocol/records/header';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { beforeAll, expect, test } from 'vitest';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
-import { killAll, type RunningNode } from '../../support/node-process.mjs';
+import type { RunningNode } from '../../support/node-process.mjs';
 import { aclOf, errorsIn, setAcls, throwOnError } from '../../support/security/kafka-acls.js';
 import { batchOf, commitOf, type NamedTopic, produceTo } from '../../support/security/kafka-cases.js';
 import { createResources } from '../../support/security/kafka-resources.js';
-import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
+import { connectAs } from '../../support/security/secured-node.js';
 import { batchWith, errorNamesIn, logIn, userAuth } from '../../support/security/web-clients.js';
+import { sharedSecuredNode } from '../../support/shared-nodes.js';
 
 // A client that may write to a topic and has a transactional ID of its own tries to write in another client's open transaction.
 // Producer IDs, epochs and sequences are no secret: every fetched batch shows them.
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
 
 let node: RunningNode;
 let admin: KafkaSocket;
@@ -25,8 +22,7 @@ let alice: KafkaSocket;
 let topic: NamedTopic;
 
 beforeAll(async () => {
-  const partitions = ['--offsets-topic-num-partitions', '1', '--transaction-state-log-num-partitions', '1'];
-  node = await startSecuredNode(['--shards', '2', ...partitions]);
+  node = await sharedSecuredNode();
   [admin, alice] = await Promise.all([connectAs(node.kafka, 'admin'), connectAs(node.kafka, 'alice')]);
   ({ topic } = await createResources(admin, ''));
   await setAcls(admin, [

@@ -1,21 +1,19 @@
 import { type Client, connect, text } from '@millrace/client';
 import { read } from '@millrace/client/low-level';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, type RunningNode } from '../../support/node-process.mjs';
+import { beforeAll, expect, test, vi } from 'vitest';
+import type { RunningNode } from '../../support/node-process.mjs';
 import { newAuthor, open, patience, tick, watchJobs, writeAcl } from '../../support/security/jobs.js';
-import { password, startSecuredNode } from '../../support/security/secured-node.js';
+import { password } from '../../support/security/secured-node.js';
 import { rest, userAuth } from '../../support/security/web-clients.js';
+import { sharedSecuredNode } from '../../support/shared-nodes.js';
 
 // Scheduled jobs and their authors. Each test has a topic and a user of the same name.
 
 let node: RunningNode;
 let root: Client;
 
-removeDirectoriesAfterwards();
-afterAll(killAll);
 beforeAll(async () => {
-  node = await startSecuredNode();
+  node = await sharedSecuredNode();
   root = await connect(node.gateway, { auth: userAuth('admin') });
   return () => root.destroy();
 });

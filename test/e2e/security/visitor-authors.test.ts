@@ -1,18 +1,15 @@
 import { type Client, type ConsumerRecord, connect, defineTopic, type RecordError, text } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { batchOf } from '@millrace/protocol/records/build';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connectWith } from '../../support/kafka/sasl.js';
-import { killAll, type RunningNode } from '../../support/node-process.mjs';
+import type { RunningNode } from '../../support/node-process.mjs';
 import { errorsIn } from '../../support/security/kafka-acls.js';
-import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
+import { connectAs } from '../../support/security/secured-node.js';
 import { errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
+import { sharedSecuredNode } from '../../support/shared-nodes.js';
 
 // Visitors that share topics and keys with each other and with a backend.
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
 
 const patience = { timeout: 30_000 };
 const tasks = defineTopic('tasks', { kind: 'state', partitions: 1 });
@@ -22,8 +19,7 @@ let node: RunningNode;
 let backend: Client;
 
 beforeAll(async () => {
-  const small = ['--offsets-topic-num-partitions', '1'];
-  node = await startSecuredNode(small);
+  node = await sharedSecuredNode();
   backend = await connect(node.gateway, { auth: userAuth('admin') });
   for (const topic of plainTopics) await backend.admin.createTopic(topic, { partitions: 1 });
   for (const topic of [tasks, board]) await backend.admin.ensureTopic(topic);

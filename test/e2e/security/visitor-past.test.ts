@@ -14,6 +14,7 @@ import { denialsIn } from '../../support/security/kafka-acls.js';
 import { fetchFrom } from '../../support/security/kafka-cases.js';
 import { startSecuredNode } from '../../support/security/secured-node.js';
 import { errorNamesIn, logIn, rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
+import { sharedSecuredNode } from '../../support/shared-nodes.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -166,10 +167,11 @@ describe('the past of a state topic', () => {
     (await client.history(topic, { limit: 10, ...(filter && { filter }) })).records.map(({ value }) => textOf(value));
 
   beforeAll(async () => {
-    const stop = await start([]);
+    node = await sharedSecuredNode();
+    backend = await connect(node.gateway, { auth: userAuth('admin') });
     await backend.admin.createTopic(topic, { kind: 'state', partitions: 1 });
     for (const key of ['own/1', 'team/1']) for (const value of [`${key} old`, null]) await store(topic, [[key, value]]);
-    return stop;
+    return () => backend.destroy();
   });
 
   test('is denied to a visitor, which can still get and update its keys', async () => {

@@ -7,6 +7,7 @@ import { type AuthOptions, type Client, connect, text } from '@millrace/client';
 import { SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { password, startSecuredNode } from '../../support/security/secured-node.js';
@@ -197,7 +198,8 @@ test.each(['signed', 'issued'])('an overlong team name costs only that team, wit
 
 test('the CLI grants the past, and lets two sets share keys', async () => {
   vi.stubEnv('MILLRACE_PASSWORD', password);
-  const cli = commandsAt(node.gateway, ['--user', 'admin']);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const cli = commandsAt(node.gateway, ['--user', 'admin'], runInProcess);
   const set = ['visitor', 'set', 'second', '--history-topic', 'orders^={sub}/'];
   await expect(cli.out(set)).rejects.toThrow(/its own word.*--shares-keys-with/);
   await cli.out([...set, '--shares-keys-with', 'own']);

@@ -1,19 +1,16 @@
 import { type Client, type ConnectionChange, type ConnectOptions, connect, json, text } from '@millrace/client';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { eventually } from '../../support/kafka/cluster.js';
-import { killAll, type RunningNode } from '../../support/node-process.mjs';
-import { password, startSecuredNode } from '../../support/security/secured-node.js';
+import type { RunningNode } from '../../support/node-process.mjs';
+import { password } from '../../support/security/secured-node.js';
 import { rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
-
-removeDirectoriesAfterwards();
-afterAll(killAll);
+import { sharedSecuredNode } from '../../support/shared-nodes.js';
 
 let node: RunningNode;
 let backend: Client;
 
 beforeAll(async () => {
-  node = await startSecuredNode(['--shards', '1', '--offsets-topic-num-partitions', '1']);
+  node = await sharedSecuredNode();
   backend = await connect(node.gateway, { auth: userAuth('admin') });
   for (const topic of ['prices', 'carts', 'calls', 'calls.replies']) await backend.admin.createTopic(topic, { partitions: 1 });
   return () => backend.destroy();

@@ -13,6 +13,14 @@ export const untilSettled = { timeout: 40_000, interval: 20 };
 /** Retries a check until it passes. Unlike `expect.poll`, it also works in hooks. */
 export const eventually = (check: () => Promise<void>) => vi.waitFor(check, untilSettled);
 
+/** Starts three nodes, each in its own rack, whose classic groups rebalance without the initial delay. */
+export function startInRacks(directory: string, options: readonly string[]): Promise<ProcessCluster> {
+  return ProcessCluster.start(directory, {
+    options: ['--group-initial-rebalance-delay-ms', '0', ...options],
+    optionsOf: (nodeId) => ['--rack', `rack-${nodeId}`],
+  });
+}
+
 /** Three real nodes, each in its own rack, that a test inspects and changes with raw Kafka requests. */
 export class KafkaCluster {
   readonly processes: ProcessCluster;
@@ -25,10 +33,10 @@ export class KafkaCluster {
   }
 
   static async start(options: readonly string[] = []): Promise<KafkaCluster> {
-    const processes = await ProcessCluster.start(await newDirectory(), {
-      options: ['--group-initial-rebalance-delay-ms', '0', ...options],
-      optionsOf: (nodeId) => ['--rack', `rack-${nodeId}`],
-    });
+    return KafkaCluster.connect(await startInRacks(await newDirectory(), options));
+  }
+
+  static async connect(processes: ProcessCluster): Promise<KafkaCluster> {
     const cluster = new KafkaCluster(processes);
     for (const nodeId of processes.nodeIds) await cluster.#connect(nodeId);
     await cluster.#untilAllListed();
