@@ -19,7 +19,7 @@ import { buildDebianPackage } from './release/debian.js';
 import { publishedPackages, readManifest, writeLibrary } from './release/library-package.js';
 import { requireSupportedNode, updatePins, writeNodeRuntime } from './release/node-runtime.js';
 import { writeNotices } from './release/notices.js';
-import { writeAddon, writeProgramTree } from './release/program-tree.js';
+import { writeAddon, writeProgramTree, writeServerLibrary } from './release/program-tree.js';
 import { PackagingError, run } from './release/run.js';
 import { writeServerPackage } from './release/server-package.js';
 import { headersOf, parseGlibcVersion } from './release/system-libraries.js';
@@ -37,9 +37,11 @@ async function buildHostPackages(architecture: Architecture, scratch: string): P
   const node = writeNodeRuntime(architecture, tree, scratch);
   console.error(`Node.js ${node.version} matches its pinned hashes; collecting the program`);
   writeProgramTree(tree);
+  writeServerLibrary([architecture], tree);
   const addon = join(tree, ownAddonPath);
   writeAddon(architecture, addon);
   for (const shell of shells) writeFileSync(join(tree, `share/millrace.${shell}`), await completionScript(shell, registry));
+  // uWebSockets.js is left out here: it is optional, so a host may have an older glibc than it needs.
   const headers = headersOf(architecture, [...node.files.map((path) => join(tree, path)), addon]);
   const glibc = parseGlibcVersion(headers, Object.keys(node.hostLibraries));
   const components = [...node.components, ...brokerComponents([architecture])];

@@ -6,6 +6,7 @@ import { launch, trusting } from '../e2e/browser/chromium.js';
 import { TestAuthority } from '../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killDrivers } from '../support/driver.mjs';
+import { httpServerName } from '../support/gateway/http-server.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { aclOf, fieldsIn, setAcls } from '../support/security/kafka-acls.js';
 import { connectAs, startSecuredNode } from '../support/security/secured-node.js';
@@ -32,17 +33,14 @@ beforeAll(async () => {
   return () => void site.close();
 });
 
-describe.each([
-  ['--http-server', 'auto'],
-  ['--http-server', 'node'],
-])('with %s %s', (...server) => {
+describe(httpServerName, () => {
   let node: RunningNode;
   const tokenOf = async (clientId: string) => ({ token: await provider.tokenOf(clientId) });
   const write = (value: string) =>
     rest(node.url, userAuth('admin'), 'POST /api/v1/topics/prices/records', { records: [{ value }] });
 
   beforeAll(async () => {
-    const gateway = ['--gateway', '127.0.0.1:0,https://127.0.0.1:0', '--origins', origin, ...server];
+    const gateway = ['--gateway', '127.0.0.1:0,https://127.0.0.1:0', '--origins', origin];
     node = await startSecuredNode([...gateway, ...authority.writeFiles(await newDirectory(), identity), ...provider.options]);
     const readers = ['User:erin', 'User:page'].map((principal) => aclOf('topic', 'prices', 'read', { principal }));
     await setAcls(await connectAs(node.kafka, 'admin'), readers);

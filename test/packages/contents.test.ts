@@ -1,23 +1,15 @@
-import { execFileSync, spawn } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { addonPathOf, buildableArchitectures } from '../../tools/release/architectures.js';
 import { pinFileOf, writeNodeRuntime } from '../../tools/release/node-runtime.js';
+import { serverLibraryPin } from '../../ts/native/server-library.js';
 import { root } from '../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
-import { library } from '../support/gateway/transports.js';
+import { killAll, startNode } from '../support/node-process.mjs';
 import { releaseFile } from './release.js';
 
 // The third-party software in the packages, what they say about it, and the links in their documents.
@@ -26,6 +18,8 @@ removeDirectoriesAfterwards();
 
 const tarball = /linux.*\.tar\.gz$/;
 const npmPackage = /^millrace-\d.*\.tgz$/;
+/** uWebSockets.js exists only for x64. */
+const serverLibraries = process.arch === 'x64' ? [serverLibraryPin.pathInRelease] : [];
 
 /** Unpacks outside the clone, because Node would find the clone's packages in a parent folder. */
 function unpack(file: RegExp): string {
@@ -43,21 +37,19 @@ function nativeFilesIn(folder: string): readonly string[] {
   return paths.filter((path) => isNative(join(folder, path))).sort();
 }
 
-test("the tarball's only native binaries are Node.js, the libraries that it loads, and the addon", () => {
+test("the tarball's only native binaries are Node.js, the libraries that it loads, the addon and uWebSockets.js", () => {
   const folder = unpack(tarball);
-  const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' });
   const loaded = execFileSync('ldd', [join(folder, 'bin/node')], { encoding: 'utf8' }).split('\n');
   const libraries = loaded.filter((line) => line.includes(folder)).map((line) => `lib/${line.trim().split(' ')[0]}`);
-  expect(nativeFilesIn(folder)).toEqual(['bin/node', 'dist/millrace.node', ...libraries.sort()]);
-  expect(paths.filter((path) => /uwebsockets/i.test(path))).toEqual([]);
+  expect(nativeFilesIn(folder)).toEqual(['bin/node', 'dist/millrace.node', ...serverLibraries, ...libraries.sort()]);
 });
 
 test('the .deb is smaller than 50 MB', () => {
   expect(statSync(releaseFile(/\.deb$/)).size).toBeLessThan(50e6);
 });
 
-test("the only native binaries in the broker's npm package are the addons", () => {
-  expect(nativeFilesIn(unpack(npmPackage))).toEqual(buildableArchitectures().map(addonPathOf).sort());
+test("the only native binaries in the broker's npm package are the addons and uWebSockets.js", () => {
+  expect(nativeFilesIn(unpack(npmPackage))).toEqual([...buildableArchitectures().map(addonPathOf), ...serverLibraries].sort());
 });
 
 test('the bill of materials names the pinned conda-forge archive of the packaged Node.js', () => {
@@ -150,32 +142,19 @@ test.each([
   expect(components.filter(({ name, version }) => !texts.includes(`\n${name} ${version} (`))).toEqual([]);
 });
 
-/** Starts the unpacked release, fetches the console, and returns the log. */
-async function logOfRun(folder: string): Promise<string> {
-  const options = ['--data', await newDirectory(), '--kafka', '127.0.0.1:0', '--gateway', '127.0.0.1:0', '--shards', '1'];
-  const node = spawn(join(folder, 'bin/millrace'), ['start', ...options]);
-  const closed = new Promise((resolve) => node.on('close', resolve));
-  let [output, log] = ['', ''];
-  node.stdout.on('data', (chunk) => (output += chunk));
-  node.stderr.on('data', (chunk) => (log += chunk));
-  try {
-    await vi.waitFor(() => expect(output, log).toContain('\n'), { timeout: 120_000 });
-    expect(await (await fetch(JSON.parse(output).gateway)).text()).toContain('<title>');
-  } finally {
-    node.kill();
-    await closed;
-  }
-  return log;
-}
-
-test('a released node uses node:http and says how to add uWebSockets.js, which it uses once that is installed', async () => {
-  const folder = unpack(tarball);
-  expect(await logOfRun(folder)).toMatch(/serving HTTP with node:http, .*more CPU.*docs\/operating\/install\.md/);
-  // The clone's copy has the same layout as the makers' build, which is only on GitHub.
-  cpSync(join(root, 'node_modules/uWebSockets.js'), join(folder, 'node_modules/uWebSockets.js'), { recursive: true });
-  // The clone's uWebSockets.js has a binary only for the Node.js version that runs the tests.
-  rmSync(join(folder, 'bin/node'));
-  symlinkSync(process.execPath, join(folder, 'bin/node'));
-  const expected = library !== undefined ? 'uWebSockets.js' : 'node:http, because uWebSockets.js does not load';
-  expect(await logOfRun(folder)).toContain(`serving HTTP with ${expected}`);
-});
+test.each([tarball, npmPackage])(
+  '%s has the uWebSockets.js that its bill of materials names, and serves HTTP with it on request',
+  async (file) => {
+    const folder = unpack(file);
+    const content = createHash('sha256')
+      .update(readFileSync(join(folder, serverLibraryPin.pathInRelease)))
+      .digest('hex');
+    const { components } = JSON.parse(readFileSync(join(folder, 'share/doc/sbom.cdx.json'), 'utf8'));
+    expect(components).toContainEqual(expect.objectContaining({ name: 'uWebSockets.js', hashes: [{ alg: 'SHA-256', content }] }));
+    const launcher = [process.execPath, join(root, 'test/support/with-uwebsockets.mjs')];
+    const node = await startNode(await newDirectory(), [], { launcher, main: join(folder, 'dist/cli/main.js') });
+    onTestFinished(killAll);
+    expect(await (await fetch(node.url)).text()).toContain('<title>');
+    expect(readFileSync(`/proc/${node.pid}/maps`, 'utf8')).toContain(join(folder, serverLibraryPin.pathInRelease));
+  },
+);

@@ -141,10 +141,10 @@ describe('a user with only Node.js', () => {
     }
   });
 
-  test('installs the SDK and the broker, with no install script and no uWebSockets.js', async () => {
+  test('installs the SDK and the broker, with no install script and no repackaging of uWebSockets.js', async () => {
     writeFileSync(join(project, 'package.json'), '{"type":"module"}');
     await run('npm', 'install', '@millrace/client', 'millrace');
-    expect(readFileSync(join(project, 'package-lock.json'), 'utf8')).not.toMatch(/hasInstallScript|uwebsockets/i);
+    expect(readFileSync(join(project, 'package-lock.json'), 'utf8')).not.toMatch(/hasInstallScript|@uwsjs/);
     expect(await run('npx', 'millrace', '--version')).toContain(version);
   });
 

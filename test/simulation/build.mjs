@@ -61,7 +61,7 @@ export async function buildBundle(edits) {
     target: 'node26',
     sourcemap: true,
     sourcesContent: false,
-    external: ['uWebSockets.js', '@bokuweb/zstd-wasm'],
+    external: ['@bokuweb/zstd-wasm'],
     // Bundled CommonJS packages need `require` for Node's built-in modules.
     banner: { js: "import { createRequire as requireFrom } from 'node:module';\nconst require = requireFrom(import.meta.url);" },
     plugins: [{ name: 'simulated-runtime', setup: (plugin) => substitute(plugin, edits) }],

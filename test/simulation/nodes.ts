@@ -79,7 +79,7 @@ export const uncleanRecoveryMs = 20_000;
 const restartMs = 1000;
 
 /** The lines that every start logs, which the timeline leaves out. */
-const everyStart = /^(running with --insecure|any process that can reach the peer port|serving HTTP with)/;
+const everyStart = /^(running with --insecure|any process that can reach the peer port)/;
 /** The lines that every node logs when it applies a metadata entry. The timeline shows only the first node's. */
 const metadataChange = /^(partitions|replicas|reassignments|node|controller elected)\b/;
 
@@ -90,7 +90,6 @@ const commonSettings = {
   insecure: true,
   'message-size-max': '1MiB',
   memory: '128MiB',
-  'http-server': 'node',
   // A lost topic must not be replaced by an empty one.
   'auto-create-topics-enable': false,
   'unclean-recovery-timeout-ms': uncleanRecoveryMs,

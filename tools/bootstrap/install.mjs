@@ -20,16 +20,7 @@ export async function install(lock) {
   requireLockedManifest();
   rmSync(nodeModules, { recursive: true, force: true });
   await step('installing dependencies', 'npm', ['install', '--no-save', '--include=dev', '--no-audit', '--no-fund'], { lock });
-  dropForeignBinaries();
   writeStamp(stampFile, wantedStamp());
-}
-
-// uWebSockets.js ships binaries for every platform and Node version, about 250 MB. Only one of them can load here.
-function dropForeignBinaries() {
-  const folder = join(nodeModules, 'uWebSockets.js');
-  const own = `uws_${process.platform}_${process.arch}_${process.versions.modules}.node`;
-  if (!existsSync(join(folder, own))) return;
-  for (const name of readdirSync(folder)) if (name.endsWith('.node') && name !== own) rmSync(join(folder, name));
 }
 
 // Repeats a useful check of `npm ci`: package.json must not be edited without updating the lock file.

@@ -46,8 +46,8 @@ export async function buildProgram(outdir = dist, plugins = []) {
     target: 'node26',
     sourcemap: true,
     sourcesContent: false,
-    // These packages load files relative to their own location: binaries, WebAssembly or a worker script.
-    external: ['uWebSockets.js', '@bokuweb/zstd-wasm', 'piscina'],
+    // These packages load files relative to their own location: WebAssembly or a worker script.
+    external: ['@bokuweb/zstd-wasm', 'piscina'],
     // Bundled CommonJS packages need `require` for Node's built-in modules.
     banner: { js: "import { createRequire as requireFrom } from 'node:module';\nconst require = requireFrom(import.meta.url);" },
   };

@@ -2,6 +2,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import parseLicense from 'spdx-expression-parse';
 import { packageLock, root, sdkInputs } from '#paths';
+import { serverLibraryPin } from '#ts/native/server-library';
 import { type Architecture, architectures } from './architectures.js';
 import { unbundledPackages } from './program-tree.js';
 import { PackagingError, run } from './run.js';
@@ -18,7 +19,7 @@ export interface Component {
   /** The license that the component's manifest declares, in SPDX syntax such as `MIT OR Apache-2.0`, if it declares one. */
   readonly license: string | undefined;
   readonly authors?: readonly string[];
-  /** The hash of the archive that the repository pins. */
+  /** The hash of the archive or binary that the repository pins. */
   readonly hash?: { readonly alg: 'SHA-256' | 'SHA-512'; readonly content: string };
   /** The paths of the license texts that come with the component. Some packages are published without any. */
   readonly licenseFiles: readonly string[];
@@ -68,7 +69,22 @@ const lockedPackages = readJson<{ readonly packages: Readonly<Record<string, Loc
 
 /** Lists the third-party software that is compiled or copied into the broker's packages, apart from Node.js. */
 export function brokerComponents(targets: readonly Architecture[]): readonly Component[] {
-  return [...bundledPackages(), ...crates(targets.map((target) => architectures[target].rustTarget))];
+  const rustTargets = targets.map((target) => architectures[target].rustTarget);
+  return [...bundledPackages(), ...crates(rustTargets), ...(targets.includes('x64') ? [serverLibrary()] : [])];
+}
+
+/** uWebSockets.js, under its makers' name. Nothing else of the npm package that delivers its binary is shipped. */
+function serverLibrary(): Component {
+  const { version, sha256 } = serverLibraryPin;
+  return {
+    ecosystem: 'generic',
+    name: 'uWebSockets.js',
+    version,
+    qualifiers: { vcs_url: `git+https://github.com/uNetworking/uWebSockets.js@v${version}` },
+    license: 'Apache-2.0 AND MIT AND BSD-3-Clause AND BSD-2-Clause',
+    hash: { alg: 'SHA-256', content: sha256 },
+    licenseFiles: [...missingLicenseFiles('uWebSockets.js'), join(root, 'LICENSE')],
+  };
 }
 
 /**
@@ -121,6 +137,7 @@ export function missingLicenseFiles(name: string): readonly string[] {
     libgcc: ['gcc-source', 'GPL-3.0'],
     libstdcxx: ['gcc-source', 'GPL-3.0'],
     libsqlite: ['sqlite'],
+    'uWebSockets.js': ['uwebsockets', 'MIT', 'BSD-3-Clause'],
   };
   return (texts[name] ?? []).map((text) => join(root, `packaging/licenses/${text}.txt`));
 }

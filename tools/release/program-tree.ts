@@ -1,11 +1,12 @@
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
+import { findServerLibrary, serverLibraryPin } from '#ts/native/server-library';
 import { type Architecture, addonPathOf, binaryTool } from './architectures.js';
 import { copyDocuments } from './documents.js';
-import { run } from './run.js';
+import { PackagingError, run } from './run.js';
 
-/** The packages that the program loads from their own folders. uWebSockets.js is left to the operator (decision 0168). */
+/** The packages that the program loads from their own folders. */
 export const unbundledPackages = ['node_modules/piscina', 'node_modules/@bokuweb/zstd-wasm'];
 
 /** The documents in a release. They keep their paths under `share/doc`, so that the links between them work. */
@@ -61,4 +62,12 @@ export function writeProgramTree(target: string): void {
 export function writeAddon(architecture: Architecture, path: string): void {
   // Function names stay, for backtraces and perf. Line tables would more than double the addon's size.
   run(binaryTool('strip', architecture), ['--strip-debug', '-o', path, join(root, addonPathOf(architecture))]);
+}
+
+/** Copies the pinned binary of uWebSockets.js into a release for these architectures. It exists only for x64. */
+export function writeServerLibrary(architectures: readonly Architecture[], target: string): void {
+  if (!architectures.includes('x64')) return;
+  const binary = findServerLibrary();
+  if (!binary.ok) throw new PackagingError(`cannot package uWebSockets.js: ${binary.error}`);
+  cpSync(binary.value, join(target, serverLibraryPin.pathInRelease));
 }

@@ -5,12 +5,13 @@ import { type Architecture, addonPathOf } from './architectures.js';
 import { brokerComponents } from './components.js';
 import { readManifest, repositoryField } from './library-package.js';
 import { writeNotices } from './notices.js';
-import { unbundledPackages, writeAddon, writeProgramTree } from './program-tree.js';
+import { unbundledPackages, writeAddon, writeProgramTree, writeServerLibrary } from './program-tree.js';
 import { headersOf, newestGlibcVersion } from './system-libraries.js';
 
 /** Lays out the npm package `millrace`: the broker without Node.js, with an addon for each architecture. The image has the same files. */
 export async function writeServerPackage(target: string, architectures: readonly Architecture[]): Promise<void> {
   writeProgramTree(target);
+  writeServerLibrary(architectures, target);
   const headers = architectures.map((architecture) => {
     const addon = join(target, addonPathOf(architecture));
     writeAddon(architecture, addon);

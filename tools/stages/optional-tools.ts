@@ -98,10 +98,14 @@ export const optionalTools = {
   nginx: { probe: ['sh', '-c', 'PATH=$PATH:/usr/sbin nginx -v'], install: 'apt-get install nginx' },
   curl: { probe: ['curl', '--version'], install: 'apt-get install curl' },
   faketime: { probe: ['sh', '-c', 'ls /usr/lib/*/faketime'], install: 'apt-get install libfaketime' },
-  // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http.
+  // The binary of uWebSockets.js, and a glibc for it: the system's, or one that test/support/with-uwebsockets.mjs installs.
   uwebsockets: {
-    probe: [process.execPath, '-e', "import('uWebSockets.js')"],
-    install: 'its binary does not load here; millrace doctor says why',
+    probe: [
+      'sh',
+      '-ec',
+      'ls node_modules/@uwsjs/*/uws.node; micromamba --version || ! ldd node_modules/@uwsjs/*/uws.node 2>&1 | grep "not found"',
+    ],
+    install: 'x64 and Node.js 26; with a glibc older than 2.38, also micromamba, from the Mamba project',
   },
   clippy: { probe: ['cargo', 'clippy', '--version'], install: 'rustup component add clippy' },
   // Some distributions ship venv without the pip that it needs, which only importing ensurepip reveals.

@@ -37,7 +37,7 @@ export const clockAndRandom: Rule = (tree) =>
 
 /**
  * Three other files are exempt: the sanitizer tool, which replaces the addon, the release tool, which copies it, and the
- * server library check, which names that library's binaries.
+ * loader of uWebSockets.js.
  */
 export const addonImporter: Rule = (tree) =>
   matchingLines(tree, {

@@ -27,6 +27,7 @@ import { recordWork } from '../native/codec.js';
 import { copierOf } from '../native/copy.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
+import { loadServerLibrary } from '../native/server-library.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';
 import { attach, type PeerTls } from '../rpc/peer/transport.js';
 import { ThreadChannel } from '../rpc/thread-channel.js';
@@ -44,7 +45,6 @@ import {
   processMetrics,
   topicMetrics,
 } from './health/scrape-metrics.js';
-import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
 import { DecodeQueue, decodingSmallReads } from './record-pool.js';
@@ -122,10 +122,11 @@ export class GatewaySubsystem {
 
   constructor(wiring: GatewayWiring, options: GatewaySubsystemOptions) {
     const { loop, doorbell, connectionLimiter, clock, facts, node, settings, shard, log, commands } = options;
-    const http = chooseHttpServer(settings);
-    if (!http.ok) fatal('failed', http.error);
-    // Every gateway thread makes the same choice, so only the first one logs it.
-    if (wiring.gateway === 0) log.info({}, http.value.message);
+    const library = settings.httpServer === 'library' ? loadServerLibrary() : undefined;
+    if (library?.ok === false) {
+      const advice = 'It needs x64, Node.js 26 and glibc 2.38 or later. Remove the setting to use node:http';
+      fatal('failed', `http-server=library cannot load uWebSockets.js: ${library.error}. ${advice}`);
+    }
     this.#log = log;
     this.#clock = clock;
     this.#settings = settings;
@@ -185,7 +186,7 @@ export class GatewaySubsystem {
       files: new ProgramFiles(),
       metrics: this.#registry(wiring, options.metricsBuffers),
       metricsBuffer: wiring.metricsBuffer,
-      library: http.value.library,
+      library: library?.value,
       onFault: exitOnFailure,
       kafka: this.#kafka,
       webSockets: this.#webSockets,

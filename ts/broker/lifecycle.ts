@@ -4,6 +4,7 @@
 import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, pino } from 'pino';
+import { headSizeMax } from '../gateway/http/server.js';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import { developmentLogin } from '../model/config/development.js';
 import { type ExitReason, exitCodes } from '../model/exit-codes.js';
@@ -35,6 +36,8 @@ export async function runUntilSignal(
   terminal: NodeTerminal,
 ): Promise<ExitReason> {
   const { log, flushLog } = openLog(config);
+  // uWebSockets.js reads this when a data thread loads it, and allows only 4 KiB without it. Only the main thread can set it.
+  if (config['http-server'] === 'library') process.env['UWS_HTTP_MAX_HEADERS_SIZE'] = String(headSizeMax);
   // Install the signal handlers first, so that a node signalled during startup stops as soon as it is ready.
   const { promise: stopping, resolve: stop } = Promise.withResolvers<void>();
   // Keep the listener installed, or a second SIGTERM would kill the process in the middle of the drain. Two signals are

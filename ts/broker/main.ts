@@ -15,7 +15,7 @@ import { prepareThreads } from './threads/threads.js';
 export async function runNode(config: BrokerConfig, terminal: NodeTerminal): Promise<ExitReason> {
   process.on('uncaughtException', exitOnFailure);
   returnLargeMemory();
-  const workers = prepareThreads(shardsOf(config), { httpServer: config['http-server'] });
+  const workers = prepareThreads(shardsOf(config));
   const { runUntilSignal } = await import('./lifecycle.js');
   return runUntilSignal(config, workers, terminal);
 }

@@ -101,8 +101,8 @@ export interface GatewaySettings {
   /** If absent, security is off and every request is allowed. */
   readonly authorization?: AuthorizationSettings | undefined;
   readonly webSockets: WebSocketSettings;
-  /** The HTTP server. `auto` means uWebSockets.js where it loads, and node:http elsewhere. */
-  readonly httpServer: 'auto' | 'library' | 'node';
+  /** The HTTP server. `node` is node:http, and `library` is uWebSockets.js. */
+  readonly httpServer: 'node' | 'library';
   readonly kafka: KafkaSettings;
   readonly listeners: readonly GatewayListenerSettings[];
   /** Host names by which clients know this node, with or without a port. */

@@ -1,21 +1,18 @@
-import { expect, test } from 'vitest';
-import { reasonIn, serverProblem } from './server-library.js';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { failed } from '@millrace/common/result';
+import { expect, onTestFinished, test } from 'vitest';
+import { findServerLibrary, serverLibraryPin } from './server-library.js';
 
-const wrapped = (cause: string) => `This version of uWS.js supports only Node.js versions 16 to 25.\n\n${cause}`;
-
-test.each([
-  [
-    wrapped("Error: /lib/libc.so.6: version `GLIBC_2.99' not found"),
-    /GLIBC_2.99' not found; it needs glibc 2.99, but this system has /,
-  ],
-  [
-    wrapped("Error: Cannot find module './uws_linux_x64_131.node'\nRequire stack:\n- /srv/uws.js"),
-    /there is no build for Node \d/,
-  ],
-  [
-    "Cannot find package 'uWebSockets.js' imported from /srv/data-worker.js",
-    /; follow docs\/operating\/install.md .* run npm run build$/,
-  ],
-])('gives advice for the load error %j', (message, problem) => {
-  expect(serverProblem(reasonIn(`Error: ${message}`))).toMatch(problem);
+test.each([serverLibraryPin.pathInRelease, serverLibraryPin.pathInClone])('%s is refused if it has another hash', (name) => {
+  const root = mkdtempSync(join(tmpdir(), 'millrace-library-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const find = () => findServerLibrary(pathToFileURL(`${root}/`));
+  expect(find()).toEqual(failed('its binary is not installed'));
+  const path = join(root, name);
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, 'another binary');
+  expect(find()).toEqual(failed(expect.stringContaining(`${path} has the SHA-256 `)));
 });

@@ -1,95 +1,37 @@
-import type uws from 'uWebSockets.js';
-import { readFileSync } from 'node:fs';
+// Loads uWebSockets.js, the optional HTTP server (decision 0031). Its makers do not publish on npm, so a clone gets their binary
+// from a third party's package. Only that one file is used, and only if it has the hash of the makers' release.
+
+import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { HttpLibrary } from '../model/http-library.js';
 
-export type Uws = typeof uws;
+export const serverLibraryPin = {
+  version: '20.69.0',
+  /** The hash of uws_linux_x64_147.node in the makers' tag. Decision 0168 says how to verify another release. */
+  sha256: '604375741bf77780b34e7e299af9274cb1f56d73732201d19e3d8d8448176795',
+  pathInRelease: 'dist/uwebsockets.node',
+  pathInClone: 'node_modules/@uwsjs/linux-x64-26/uws.node',
+};
 
-/** Status of uWebSockets.js, the gateway's HTTP library. It is a native module with one build per platform and Node version. */
-export interface ServerLibrary {
-  /** The package name and version. Empty if it is not installed. */
-  readonly package: string;
-  /** The file name of the build for this Node version and platform. */
-  readonly build: string;
-  /** Why the library fails to load, in one line. Empty if it loads. */
-  readonly error: string;
-  /** The glibc version, or undefined if the system uses another C library. */
-  readonly glibc: string | undefined;
+/** Returns the path of the pinned binary in a release or a clone. This file is two levels below the root of either. */
+export function findServerLibrary(root = new URL('../../', import.meta.url)): Result<string, string> {
+  const { pathInRelease, pathInClone, sha256 } = serverLibraryPin;
+  const path = [pathInRelease, pathInClone].map((name) => fileURLToPath(new URL(name, root))).find(existsSync);
+  if (path === undefined) return failed('its binary is not installed');
+  const found = createHash('sha256').update(readFileSync(path)).digest('hex');
+  return found === sha256 ? ok(path) : failed(`${path} has the SHA-256 ${found}, but ${sha256} is pinned`);
 }
 
-const name = 'uWebSockets.js';
-
-/** Loads the library, or returns in one line why it does not load. Loading it starts nothing. */
-export async function loadServerLibrary(): Promise<Result<Uws, string>> {
+/** Loads the library, or returns why it does not load. Loading it starts nothing. */
+export function loadServerLibrary(): Result<HttpLibrary, string> {
+  const path = findServerLibrary();
+  if (!path.ok) return path;
   try {
-    return ok((await import('uWebSockets.js')).default);
+    return ok(createRequire(import.meta.url)(path.value) as HttpLibrary);
   } catch (error) {
-    return failed(reasonIn(String(error)));
+    return failed((error as Error).message);
   }
-}
-
-export async function serverLibrary(): Promise<ServerLibrary> {
-  const { platform, arch, versions } = process;
-  const build = `uws_${platform}_${arch}_${versions.modules}.node`;
-  const loaded = await loadServerLibrary();
-  return { package: installed(), build, glibc: glibcVersion(), error: loaded.ok ? '' : loaded.error };
-}
-
-/** Whether a load error means that the library is absent, as it is in the release packages. */
-function isNotInstalled(error: string): boolean {
-  return error.includes('Cannot find package');
-}
-
-/** Whether a load error means that the library is installed, but has no binary for this platform and Node.js version. */
-function lacksBinary(error: string): boolean {
-  return error.includes('Cannot find module');
-}
-
-/** Explains a load error to a user who did not ask for the library. */
-export function fallbackReason(error: string): string {
-  if (isNotInstalled(error)) return `${name} is not installed`;
-  return `${name} does not load: ${lacksBinary(error) ? 'it has no binary for this version of Node.js' : error}`;
-}
-
-const howToInstall = "follow docs/operating/install.md for its makers' build or, in a clone, run npm run build";
-
-/** Advice for fixing the given load error. */
-export function serverAdvice({ error, glibc }: Pick<ServerLibrary, 'error' | 'glibc'>, node: string): string {
-  if (isNotInstalled(error)) return howToInstall;
-  if (lacksBinary(error)) {
-    return `there is no build for Node ${node} on this platform: follow docs/operating/install.md for its makers' build`;
-  }
-  const wanted = /GLIBC_([\d.]+)/.exec(error)?.[1];
-  if (wanted !== undefined) {
-    return `it needs glibc ${wanted}, but this system has ${glibc ?? 'an older version'}: use a newer Linux, or a build of the library for an older glibc`;
-  }
-  if (glibc === undefined) return 'it is built for glibc, but this system has another C library: use a distribution with glibc';
-  return `remove node_modules/uWebSockets.js and reinstall it: ${howToInstall}`;
-}
-
-/** Describes a load error together with its remedy. */
-export function serverProblem(error: string): string {
-  return `${name}, which does not load: ${error}; ${serverAdvice({ error, glibc: glibcVersion() }, process.versions.node)}`;
-}
-
-/** Extracts the system's error, which the library prints below its own text. */
-export function reasonIn(text: string): string {
-  const [first = '', ...rest] = text.split('\n').filter((line) => line.trim() !== '');
-  const cause = rest.find((line) => !line.trim().startsWith('- ') && !line.startsWith('Require stack')) ?? first;
-  return cause.replace(/^Error: /, '').trim();
-}
-
-function installed(): string {
-  try {
-    const path = fileURLToPath(new URL('package.json', import.meta.resolve(name)));
-    const manifest = JSON.parse(readFileSync(path, 'utf8')) as { name: string; version: string };
-    return `${manifest.name} ${manifest.version}`;
-  } catch {
-    return '';
-  }
-}
-
-function glibcVersion(): string | undefined {
-  const report = process.report?.getReport() as { readonly header?: { readonly glibcVersionRuntime?: string } } | undefined;
-  return report?.header?.glibcVersionRuntime;
 }

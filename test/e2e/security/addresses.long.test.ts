@@ -1,10 +1,9 @@
-// One address takes all that it can from each HTTP server.
+// One address takes all that it can from the HTTP server.
 
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { library } from '../../support/gateway/transports.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { getFrom, socketFrom, tlsFrom, upgradeHeaders } from '../../support/security/from-address.js';
 import { connectAsAdmin, initSecure, startInitialized } from '../../support/security/init.js';
@@ -13,7 +12,6 @@ removeDirectoriesAfterwards();
 afterEach(killAll);
 
 const [attacker, other, proxy] = ['127.0.8.1', '127.0.8.2', '127.0.9.1'];
-const servers = ['--http-server node', ...(library === undefined ? [] : ['--http-server library'])];
 const start = async (options: string) => startNode(join(await newDirectory(), 'data'), options.split(' '));
 
 async function statusesOf(count: number, get: () => ReturnType<typeof getFrom>): Promise<readonly number[]> {
@@ -22,8 +20,8 @@ async function statusesOf(count: number, get: () => ReturnType<typeof getFrom>):
   return statuses;
 }
 
-test.each(servers)('the limit counts plain HTTP connections, WebSockets and forwarded clients (%s)', async (server) => {
-  const { url } = await start(`${server} --connections-per-address-max 4 --trusted-proxies ${proxy}`);
+test('the limit counts plain HTTP connections, WebSockets and forwarded clients', async () => {
+  const { url } = await start(`--connections-per-address-max 4 --trusted-proxies ${proxy}`);
   expect(await statusesOf(2, () => getFrom(attacker, `${url}/healthz`))).toEqual([200, 200]);
   expect(await statusesOf(3, () => getFrom(attacker, `${url}/v1`, upgradeHeaders))).toEqual([101, 101, 0]);
   const forwarded = { ...upgradeHeaders, 'x-forwarded-for': [other, '192.0.2.1'] };

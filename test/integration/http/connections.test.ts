@@ -4,11 +4,13 @@ import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { HttpHandler } from '../../../ts/gateway/http/http.js';
 import { RelayedClients } from '../../../ts/gateway/http/relayed-clients.js';
+import { HttpDispatcher } from '../../../ts/gateway/http/server.js';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
+import { httpServerName, library } from '../../support/gateway/http-server.js';
 import { defaultLimits, defaultSettings } from '../../support/gateway/settings.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
-import { httpTransports, type Transport } from '../../support/gateway/transports.js';
 
 // Tests the limits and the shutdown of HTTP connections. Both HTTP servers must look the same to clients.
 
@@ -18,8 +20,8 @@ afterEach(() => {
   for (const server of running.splice(0)) server.stop();
 });
 
-async function startOn(transport: Transport, settings: Partial<GatewaySettings> = {}): Promise<TestGateway> {
-  const server = await new TestGateway(settings, undefined, transport).start();
+async function start(settings: Partial<GatewaySettings> = {}): Promise<TestGateway> {
+  const server = await new TestGateway(settings).start();
   running.push(server);
   return server;
 }
@@ -28,12 +30,13 @@ function connectRaw(port: number) {
   return createConnection(port, '127.0.0.1').on('error', () => undefined);
 }
 
+const get = 'GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n';
+const closed = (socket: Socket) => new Promise((resolve) => socket.resume().once('close', resolve));
+
 const postHead = (size: number) =>
   `POST /api/v1/topics/t/records HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-type: application/octet-stream\r\ncontent-length: ${size}\r\n\r\n`;
 
-describe.each(httpTransports)('%s', (transport) => {
-  const start = (settings?: Partial<GatewaySettings>) => startOn(transport, settings);
-
+describe(httpServerName, () => {
   /** Sends one HTTP request through the agent and returns the status, the relevant headers and the body. */
   function send(agent: Agent, port: number, path: string, body?: string) {
     return new Promise<{ status: number; connection: string; retryAfter: string; body: string }>((resolve, reject) => {
@@ -129,6 +132,17 @@ describe.each(httpTransports)('%s', (transport) => {
     expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 })).toBe(true);
   });
 
+  test('closes a connection that pipelines requests which are answered at once', async () => {
+    const socket = connectRaw((await start()).port);
+    const dispatched = vi.spyOn(HttpDispatcher.prototype, 'dispatch');
+    onTestFinished(() => dispatched.mockRestore());
+    socket.write(`${get}\r\n`);
+    await once(socket, 'data');
+    socket.write('HEAD / HTTP/1.1\r\nhost: evil.example\r\n\r\n'.repeat(1000));
+    await closed(socket);
+    expect(dispatched).toHaveBeenCalledTimes(2);
+  });
+
   test.each([
     ['a second Host header', 'host: 127.0.0.1\r\nhost: evil.example\r\n', /^HTTP\/1.1 40[03] /],
     ['an unknown Expect header and an unknown host', 'host: evil.example\r\nexpect: x\r\n', /^HTTP\/1.1 403 /],
@@ -138,31 +152,35 @@ describe.each(httpTransports)('%s', (transport) => {
     expect(String((await once(socket, 'data'))[0])).toMatch(expected);
     socket.destroy();
   });
-});
 
-describe('node:http', () => {
-  const get = 'GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n';
-  const closed = (socket: Socket) => new Promise((resolve) => socket.resume().once('close', resolve));
-
+  // A proxy that finds the end of such a body elsewhere would pass on a request that it has never seen.
   test.each([
-    ['plain requests', 'GET / HTTP/1.1\r\nhost:\r\n\r\n'],
-    ['requests without a Host header', 'GET / HTTP/1.1\r\n\r\n'],
-    ['requests with an unknown Expect header', 'GET / HTTP/1.1\r\nhost:\r\nexpect:x\r\n\r\n'],
-  ])('stops parsing a flood of pipelined %s', async (_, pipelined) => {
-    const socket = connectRaw((await startOn('native')).port);
-    socket.write(`${get}\r\n`);
-    await once(socket, 'data');
-    const onParsed = vi.fn();
-    subscribe('http.server.request.start', onParsed);
-    onTestFinished(() => void unsubscribe('http.server.request.start', onParsed));
-    socket.write(pipelined.repeat(2000));
-    await closed(socket);
-    expect(onParsed.mock.calls.length).toBeGreaterThan(1);
-    expect(onParsed.mock.calls.length).toBeLessThan(150);
+    'content-length: 5\r\ncontent-length: 50',
+    'content-length: 50\r\ncontent-length: 5',
+    'content-length:\r\ncontent-length: 5',
+    'content-length: 5, 50',
+    'content-length: 5\r\ntransfer-encoding: chunked',
+    'transfer-encoding: chunked\r\ncontent-length: 5',
+    'content-length: 5\r\ntransfer-encoding:\r\ntransfer-encoding: chunked',
+    'transfer-encoding: identity',
+    'transfer-encoding: chunked\r\ntransfer-encoding: identity',
+  ])('refuses a request whose length is ambiguous, and closes its connection: %j', async (headers) => {
+    const { port } = await start();
+    const served = vi.spyOn(HttpHandler.prototype, 'serve');
+    onTestFinished(() => served.mockRestore());
+    // The native listener also parses a connection's first request, so each case is sent as a second one too.
+    const [fresh, used] = [connectRaw(port), connectRaw(port)];
+    used.write(`${get}\r\n`);
+    await once(used, 'data');
+    // The body is complete whether it has 5 bytes, 50 bytes or chunks.
+    for (const socket of [fresh, used])
+      socket.write(`POST /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n${headers}\r\n\r\n${'0\r\n\r\n'.padEnd(50, 'x')}`);
+    await Promise.all([fresh, used].map(closed));
+    expect(served.mock.calls.map(([{ method }]) => method)).toEqual(['GET']);
   });
 
   test('receives large bodies intact, one after another on one connection', async () => {
-    const server = await startOn('native');
+    const server = await start();
     server.cluster.add('t', 1);
     const headers = { 'content-type': 'application/octet-stream' };
     for (const offset of [0, 1, 2]) {
@@ -174,7 +192,7 @@ describe('node:http', () => {
   });
 
   test('closes a connection that keeps sending the head of its second request', async () => {
-    const socket = connectRaw((await startOn('native')).port);
+    const socket = connectRaw((await start()).port);
     socket.write(`${get}\r\n`);
     await once(socket, 'data');
     socket.write(`${get}x: `);
@@ -184,8 +202,27 @@ describe('node:http', () => {
   });
 });
 
-test.each(httpTransports)('rejects HTTP connections over the share of one address with 503 (%s)', async (transport) => {
-  const own = await startOn(transport);
+if (library === undefined) {
+  test.each([
+    ['plain requests', 'GET / HTTP/1.1\r\nhost:\r\n\r\n'],
+    ['requests without a Host header', 'GET / HTTP/1.1\r\n\r\n'],
+    ['requests with an unknown Expect header', 'GET / HTTP/1.1\r\nhost:\r\nexpect:x\r\n\r\n'],
+  ])('node:http stops parsing a flood of pipelined %s', async (_, pipelined) => {
+    const socket = connectRaw((await start()).port);
+    socket.write(`${get}\r\n`);
+    await once(socket, 'data');
+    const onParsed = vi.fn();
+    subscribe('http.server.request.start', onParsed);
+    onTestFinished(() => void unsubscribe('http.server.request.start', onParsed));
+    socket.write(pipelined.repeat(2000));
+    await closed(socket);
+    expect(onParsed.mock.calls.length).toBeGreaterThan(1);
+    expect(onParsed.mock.calls.length).toBeLessThan(150);
+  });
+}
+
+test('rejects HTTP connections over the share of one address with 503', async () => {
+  const own = await start();
   const port = Number(new URL(own.url).port);
   const connectAndGet = async () => {
     const socket = createConnection({ port, host: '127.0.0.1' });
@@ -201,9 +238,9 @@ test.each(httpTransports)('rejects HTTP connections over the share of one addres
   await expect.poll(async () => (await fetch(`${own.url}/healthz`)).status).toBe(200);
 });
 
-describe.each(httpTransports)('an address whose rejected bodies have used up its element quota (%s)', (transport) => {
+describe('an address whose rejected bodies have used up its element quota', () => {
   /** The quota allows a first 1,200 elements. */
-  const start = () => startOn(transport, { requests: { ...defaultSettings.requests, elementRate: 30 } });
+  const settings = { requests: { ...defaultSettings.requests, elementRate: 30 } };
   const chunkedHead = 'POST /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\ntransfer-encoding: chunked\r\n\r\n';
   const statusOf = (port: number, text: string, localAddress = '127.0.0.1') =>
     new Promise<string | undefined>((resolve) => {
@@ -216,9 +253,11 @@ describe.each(httpTransports)('an address whose rejected bodies have used up its
     });
 
   test('cannot send chunks, while its other requests and other addresses are served', async () => {
-    const { port } = await start();
-    // node:http merges the chunks that it parses in one call, so each is padded with an extension.
-    const flood = `${chunkedHead}${`1;${'e'.repeat(2048)}\r\nx\r\n`.repeat(1100)}0\r\n\r\n`;
+    const { port } = await start(settings);
+    // node:http merges the chunks that it parses in one call, so each is padded with an extension. uWebSockets.js would
+    // misread that as a part of the size.
+    const extension = library === undefined ? `;${'e'.repeat(2048)}` : '';
+    const flood = `${chunkedHead}${`1${extension}\r\nx\r\n`.repeat(1100)}0\r\n\r\n`;
     expect([await statusOf(port, flood), await statusOf(port, flood)]).toEqual(['closed', 'closed']);
     const small = `${chunkedHead}1\r\nx\r\n0\r\n\r\n`;
     expect([await statusOf(port, small), await statusOf(port, small, '127.0.0.2')]).toEqual(['429', '405']);
@@ -226,7 +265,7 @@ describe.each(httpTransports)('an address whose rejected bodies have used up its
   });
 
   test('is told that a body is too large, and the rest of that body is not read', async () => {
-    const { port } = await start();
+    const { port } = await start(settings);
     const stopped = vi.fn();
     const { add } = RelayedClients.prototype;
     const adding = vi.spyOn(RelayedClients.prototype, 'add').mockImplementation(function (this: RelayedClients, client) {

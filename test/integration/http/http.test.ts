@@ -1,23 +1,19 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { HttpHandler } from '../../../ts/gateway/http/http.js';
+import { httpServerName } from '../../support/gateway/http-server.js';
 import { page, TestGateway } from '../../support/gateway/test-gateway.js';
-import { httpTransports } from '../../support/gateway/transports.js';
 
-describe.each(httpTransports)('%s', (transport) => {
+describe(httpServerName, () => {
   let server: TestGateway;
 
   beforeAll(async () => {
-    server = await new TestGateway(
-      {
-        bodySizeMax: 20_000,
-        bodiesSizeMax: 100_000,
-        advertised: ['node.example'],
-        origins: ['https://ui.example'],
-      },
-      undefined,
-      transport,
-    ).start();
+    server = await new TestGateway({
+      bodySizeMax: 20_000,
+      bodiesSizeMax: 100_000,
+      advertised: ['node.example'],
+      origins: ['https://ui.example'],
+    }).start();
   });
 
   afterAll(() => server.stop());

@@ -10,9 +10,9 @@ import { Connection } from '../../../ts/gateway/websocket/connection.js';
 import { createTlsCredentials } from '../../../ts/native/tls.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { Client } from '../../support/gateway/client.js';
+import { httpServerName, library } from '../../support/gateway/http-server.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { batchOf, large, TestGateway } from '../../support/gateway/test-gateway.js';
-import { httpTransports } from '../../support/gateway/transports.js';
 import { connectWithTls } from '../../support/tls-clients.js';
 
 // A gateway with an http and an https listener, for each HTTP server.
@@ -39,7 +39,7 @@ async function exchange(socket: Socket, request: string | Uint8Array): Promise<s
   return String(await Promise.race([once(socket, 'data').catch(() => ''), closed]));
 }
 
-describe.each(httpTransports)('%s', (transport) => {
+describe(httpServerName, () => {
   let gateway: TestGateway;
   const secured = (options = {}) => connectWithTls(`127.0.0.1:${gateway.ports[1]}`, { ca, ...options });
 
@@ -55,7 +55,7 @@ describe.each(httpTransports)('%s', (transport) => {
       sharesPort: false,
       socketBuffers: { receive: undefined, send: undefined },
     };
-    gateway = await new TestGateway({ listeners, webSockets }, undefined, transport).start();
+    gateway = await new TestGateway({ listeners, webSockets }).start();
   });
   afterAll(() => gateway.stop());
 
@@ -75,13 +75,15 @@ describe.each(httpTransports)('%s', (transport) => {
   test.each([
     ['IPv4', '2111000c 0a000001 0a000002 00010002'],
     ['IPv6', `21210024 ${'00'.repeat(36)}`],
-  ])('a client that sends its own PROXY header for %s is not served', async (_, addresses) => {
+  ])('a client that sends its own PROXY header for %s does not change its identity', async (_, addresses) => {
     const header = Buffer.from(`0d0a0d0a000d0a515549540a${addresses.replaceAll(' ', '')}`, 'hex');
     const forged = Buffer.concat([header, Buffer.from(get('/healthz'))]);
     const [fresh, used] = [await secured(), await secured()];
     await exchange(used, get('/healthz'));
-    for (const socket of [fresh, used]) expect(await exchange(socket, forged)).not.toContain('200 OK');
-    expect(served).toHaveBeenCalledTimes(1);
+    const [real] = transportsServed();
+    for (const socket of [fresh, used]) await exchange(socket, forged);
+    // uWebSockets.js skips the header before a connection's second request. Everywhere else, it ends the connection.
+    expect(transportsServed()).toEqual(library === undefined ? [real] : [real, real]);
     for (const socket of [fresh, used]) socket.destroy();
   });
 

@@ -9,9 +9,9 @@ import { afterEach, expect, test } from 'vitest';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { Client } from '../../support/gateway/client.js';
+import { library } from '../../support/gateway/http-server.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
-import { httpTransports, library, type Transport } from '../../support/gateway/transports.js';
 
 // Tests the WebSocket and HTTP listener with clients that are slow, silent, too numerous or using the wrong protocol.
 
@@ -30,12 +30,8 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0).reverse()) cleanup();
 });
 
-async function start(
-  transport: Transport,
-  settings: Partial<GatewaySettings> = {},
-  limiter = createConnectionLimiter(100),
-): Promise<TestGateway> {
-  const server = await new TestGateway(settings, limiter, transport).start();
+async function start(settings: Partial<GatewaySettings> = {}, limiter = createConnectionLimiter(100)): Promise<TestGateway> {
+  const server = await new TestGateway(settings, limiter).start();
   cleanups.push(() => server.stop());
   return server;
 }
@@ -50,32 +46,29 @@ async function responseTo(port: number, bytes: string): Promise<string> {
   return text;
 }
 
-test.each(httpTransports)(
-  'closes a reused HTTP connection on a WebSocket handshake, so that the client retries on a new one (%s)',
-  async (transport) => {
-    const server = await start(transport);
-    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-    cleanups.push(() => agent.destroy());
-    const attempt = (path: string, headers = {}) =>
-      new Promise<string>((resolve) => {
-        const sent = request({ agent, port: server.port, path, headers });
-        sent.on('upgrade', (_response, socket) => {
-          socket.destroy();
-          resolve('a WebSocket');
-        });
-        sent.on('response', (response) => response.resume().on('end', () => resolve(`${response.statusCode}`)));
-        // A proxy retries after this, which HTTP allows on a reused connection.
-        sent.on('error', () => resolve(sent.reusedSocket ? 'closed without a response' : 'failed'));
-        sent.end();
+test('closes a reused HTTP connection on a WebSocket handshake, so that the client retries on a new one', async () => {
+  const server = await start();
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  cleanups.push(() => agent.destroy());
+  const attempt = (path: string, headers = {}) =>
+    new Promise<string>((resolve) => {
+      const sent = request({ agent, port: server.port, path, headers });
+      sent.on('upgrade', (_response, socket) => {
+        socket.destroy();
+        resolve('a WebSocket');
       });
-    expect(await attempt('/healthz')).toBe('200');
-    expect(await attempt('/v1', handshake)).toBe('closed without a response');
-    expect(await attempt('/v1', handshake)).toBe('a WebSocket');
-  },
-);
+      sent.on('response', (response) => response.resume().on('end', () => resolve(`${response.statusCode}`)));
+      // A proxy retries after this, which HTTP allows on a reused connection.
+      sent.on('error', () => resolve(sent.reusedSocket ? 'closed without a response' : 'failed'));
+      sent.end();
+    });
+  expect(await attempt('/healthz')).toBe('200');
+  expect(await attempt('/v1', handshake)).toBe('closed without a response');
+  expect(await attempt('/v1', handshake)).toBe('a WebSocket');
+});
 
 test('evicts a client that holds fragment memory for too long when another needs it', async () => {
-  const server = await start('native', { messagesSizeMax: 1000 });
+  const server = await start({ messagesSizeMax: 1000 });
   const [slow, other] = [await RawWebSocket.open(server.port), await RawWebSocket.open(server.port)];
   cleanups.push(
     () => slow.destroy(),
@@ -99,7 +92,7 @@ test('evicts a client that holds fragment memory for too long when another needs
 });
 
 test('closes, counts and logs a client that stalls mid-frame while others wait for memory', async () => {
-  const server = await start('native');
+  const server = await start();
   const nearlyWhole = frame(0x02, new Uint8Array(1 << 20)).subarray(0, -1);
   const hello = frame(0x82, encodeClientMessage({ requestId: 1, hello: { version: 1, client: 'slow' } }));
   const slow = await Promise.all(Array.from({ length: 24 }, () => RawWebSocket.open(server.port)));
@@ -119,7 +112,7 @@ test('closes, counts and logs a client that stalls mid-frame while others wait f
 });
 
 test('WebSocket pings reset the idle timeout', async () => {
-  const server = await start('native');
+  const server = await start();
   const client = await Client.open(server.port);
   cleanups.push(() => client.close());
   const ping = async () => {
@@ -145,7 +138,7 @@ test('rejects HTTP connections over the limit with 503 and counts them', async (
   const original = limiter.takeSockets.bind(limiter);
   let hasSockets = false;
   limiter.takeSockets = (count) => hasSockets && original(count);
-  const server = await start('native', {}, limiter);
+  const server = await start({}, limiter);
   const rejected = await responseTo(server.port, 'GET /readyz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
   expect(rejected).toMatch(/^HTTP\/1\.1 503 [\s\S]*\r\nretry-after: 1\r\n[\s\S]*too many HTTP connections/);
   hasSockets = true;
@@ -153,8 +146,8 @@ test('rejects HTTP connections over the limit with 503 and counts them', async (
   expect(metrics).toContain('millrace_gateway_websocket_connections_rejected_total{reason="too-many-connections"} 1\n');
 });
 
-test.each(httpTransports)('unread responses use bounded memory and do not block health checks (%s)', async (transport) => {
-  const server = await start(transport);
+test('unread responses use bounded memory and do not block health checks', async () => {
+  const server = await start();
   const largeRequest = 'GET /large.js HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n';
   const nonReader = createConnection(server.port, '127.0.0.1');
   cleanups.push(() => nonReader.destroy());
@@ -170,8 +163,8 @@ test.each(httpTransports)('unread responses use bounded memory and do not block 
   await expect.poll(() => get('/large.js')).toEqual([200, false]);
 });
 
-test.each(httpTransports)('a connection accepted before draining gets 503 with retry-after (%s)', async (transport) => {
-  const server = await start(transport);
+test('a connection accepted before draining gets 503 with retry-after', async () => {
+  const server = await start();
   const early = createConnection(server.port, '127.0.0.1');
   cleanups.push(() => early.destroy());
   await once(early, 'connect');
@@ -188,7 +181,7 @@ test.each([
   ['an oversized request head', `GET / HTTP/1.1\r\nhost: 127.0.0.1\r\ncookie: ${'a'.repeat(9000)}\r\n\r\n`, '431'],
   ['data that is not HTTP', '\0\0\0\x12', '400'],
 ])('rejects %s with an HTTP status', async (_name, bytes, status) => {
-  const server = await start('native');
+  const server = await start();
   expect(await responseTo(server.port, bytes)).toMatch(new RegExp(`^HTTP/1\\.1 ${status} `));
 });
 

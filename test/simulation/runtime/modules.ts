@@ -198,7 +198,7 @@ export const modules = {
     setFlagsFromString: () => undefined,
     getHeapStatistics: () => ({ heap_size_limit: memory.heapSizeMax, total_physical_size: memory.heapSize }),
   },
-  worker_threads: { isMainThread: true, workerData: { httpServer: 'node' }, MessageChannel, MessagePort, Worker },
+  worker_threads: { isMainThread: true, MessageChannel, MessagePort, Worker },
   zlib: { ...zlib, gzip: withCallback(zlib.gzipSync), gunzip: withCallback(zlib.gunzipSync) },
 };
 

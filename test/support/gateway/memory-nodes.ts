@@ -46,7 +46,7 @@ export class TestNode {
     this.nodeId = nodeId;
     this.cluster.nodeId = nodeId;
     this.cluster.syncMetadata = async () => (this.backlog.length === 0 ? ok(undefined) : failed({ error: 'timed-out' }));
-    this.test = new TestGateway(settings, undefined, 'native', this, partitions);
+    this.test = new TestGateway(settings, undefined, this, partitions);
   }
 
   async start(): Promise<ClusterNode> {

@@ -36,7 +36,7 @@ export const defaultSettings: GatewaySettings = {
     sharesPort: false,
     socketBuffers: { receive: undefined, send: undefined },
   },
-  httpServer: 'auto',
+  httpServer: 'node',
   kafka: {
     listeners: [],
     tls: undefined,

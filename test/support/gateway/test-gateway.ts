@@ -11,11 +11,11 @@ import type { SystemClock } from '../../../ts/model/ports.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import type { FastPath } from '../../../ts/native/fast-path.js';
+import { library } from './http-server.js';
 import { MemoryCluster } from './memory-cluster.js';
 import { MemoryShard } from './memory-shard.js';
 import { defaultSettings } from './settings.js';
 import { TestThread } from './test-thread.js';
-import { library, type Transport } from './transports.js';
 
 // Test fixture: a gateway on a real port, with the real fast path and an in-memory cluster.
 
@@ -108,7 +108,6 @@ export class TestGateway {
   constructor(
     changes: Partial<GatewaySettings> = {},
     connectionLimiter = createConnectionLimiter(10_000),
-    transport: Transport = 'native',
     { cluster, shard } = { cluster: new MemoryCluster(), shard: new MemoryShard() },
     partitions: Partitions = 'scripted',
   ) {
@@ -151,7 +150,7 @@ export class TestGateway {
       connectionLimiter,
       kafka,
       webSockets,
-      library: transport === 'native' ? undefined : library,
+      library,
       metrics: new MetricsRegistry(),
       onFault: (error) => void this.faults.push(error),
       node: {

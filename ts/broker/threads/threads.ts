@@ -2,7 +2,6 @@ import { setFlagsFromString } from 'node:v8';
 import { type MessagePort, Worker } from 'node:worker_threads';
 import { ThreadChannel } from '../../rpc/thread-channel.js';
 import { exitOnFailure } from '../fault.js';
-import type { DataThreadData } from '../http-library.js';
 import type { ServiceStart } from '../services/messages.js';
 import type { DataThread, DataThreadStart } from './data-thread.js';
 import type { ClusterThread } from './messages.js';
@@ -18,7 +17,7 @@ const maxYoungGenerationSizeMb = 8;
  * Starts the data threads early, so that they load their code while this thread opens the data directory. Loading dominates
  * startup time. The threads are unreferenced, so they do not keep the process alive if startup fails.
  */
-export function prepareThreads(count: number, workerData: DataThreadData): readonly Worker[] {
+export function prepareThreads(count: number): readonly Worker[] {
   // Applies to heaps created after this call. V8 treats a thread that allocates little as idle, which is true of ours even
   // under load, and pauses it for 20 ms to free a few MiB. See decision 0013.
   setFlagsFromString('--no-memory-reducer');
@@ -26,10 +25,7 @@ export function prepareThreads(count: number, workerData: DataThreadData): reado
   // garbage of the next ones would exceed the memory bound in docs/SECURITY.md.
   setFlagsFromString('--heap-growing-percent=50');
   return Array.from({ length: count }, () => {
-    const worker = new Worker(new URL('./data-worker.js', import.meta.url), {
-      workerData,
-      resourceLimits: { maxYoungGenerationSizeMb },
-    });
+    const worker = new Worker(new URL('./data-worker.js', import.meta.url), { resourceLimits: { maxYoungGenerationSizeMb } });
     worker.unref();
     return worker;
   });

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { exitCodes } from '../../model/exit-codes.js';
-import { loadServerLibrary } from '../../native/server-library.js';
 
 // These tests run the built command on the real machine. The findings vary by machine, so they check only that the report is
 // consistent.
@@ -15,7 +14,6 @@ interface Report {
   readonly canRun: boolean;
   readonly checks: readonly { check: string; value: string; verdict: string; advice: string }[];
   readonly facts: {
-    readonly server: object;
     readonly syncs: readonly { error: string; p50Us: number; p99Us: number; count: number }[];
   };
 }
@@ -25,22 +23,13 @@ function doctor(data: string): { report: Report; status: number | null } {
   return { report: JSON.parse(stdout), status };
 }
 
-test('the exit code matches the report, and the directory is left unchanged', async () => {
-  const library = await loadServerLibrary();
+test('the exit code matches the report, and the directory is left unchanged', () => {
   const directory = mkdtempSync(join(tmpdir(), 'millrace-doctor-'));
   try {
     const { report, status } = doctor(directory);
     expect(status).toBe((report.canRun ? exitCodes.done : exitCodes.failed).code);
     expect(report.canRun).toBe(report.checks.every(({ verdict }) => verdict !== 'fail'));
     expect(readdirSync(directory)).toEqual([]);
-    const server = report.checks.find(({ check }) => check === 'HTTP server');
-    expect(server).toMatchObject(
-      library.ok
-        ? { verdict: 'ok', value: expect.stringContaining(`_${process.versions.modules}.node`) }
-        : { verdict: 'warn', value: expect.stringContaining('node:http') },
-    );
-    const error = library.ok ? '' : library.error;
-    expect(report.facts.server).toMatchObject({ error, package: expect.stringMatching(/^\S+ \d+\.\d+\.\d+$/) });
     for (const { advice, verdict } of report.checks) expect(advice === '').toBe(verdict === 'ok');
     for (const { error, p50Us, p99Us, count } of report.facts.syncs) {
       if (error !== '') continue;

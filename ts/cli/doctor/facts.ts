@@ -15,7 +15,6 @@ import {
   probeSockets,
   probeUring,
 } from '../../native/doctor.js';
-import { serverLibrary } from '../../native/server-library.js';
 import { tryReadText } from '../../native/system-files.js';
 import { findMount, parseLimit, parseStatusNumber } from './proc.js';
 
@@ -39,7 +38,6 @@ export async function gatherFacts(data: string) {
   return {
     kernel: release(),
     node: process.versions.node,
-    server: await serverLibrary(),
     coreCount: availableParallelism(),
     numaNodeCount: numaNodeCount(),
     clockSource: tryReadText('/sys/devices/system/clocksource/clocksource0/current_clocksource'),

@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { reasonIn } from '../../native/server-library.js';
 import { layoutRows } from './directory-verdicts.js';
 import type { Facts, SyncFact } from './facts.js';
 import { type Row, table } from './format.js';
@@ -11,7 +10,6 @@ const sync: SyncFact = { io: 'uring', areCoresAwake: false, error: '', p50Us: 90
 const healthy: Facts = {
   kernel: '6.8.0-40-generic',
   node: '20.19.0',
-  server: { package: 'uwebsockets 3.0.6', build: 'uws_linux_x64_115.node', error: '', glibc: '2.36' },
   coreCount: 16,
   numaNodeCount: 1,
   hugePages: 'madvise',
@@ -52,15 +50,6 @@ test('a healthy machine gets no advice', () => {
   expect(problems({})).toEqual([]);
   expect(canRun(evaluateChecks(healthy))).toBe(true);
 });
-
-/** Builds a load failure as uWebSockets.js reports it: its own message, followed by the cause. */
-const unloadable = (cause: string) => ({
-  ...healthy.server,
-  error: reasonIn(`Error: This version of uWS.js supports only Node.js versions 16 to 25.\n\n${cause}`),
-});
-const noBuild = "Error: Cannot find module './uws_linux_x64_127.node'\nRequire stack:\n- /srv/node_modules/uWebSockets.js/uws.js";
-const oldGlibc = "Error: /lib/libc.so.6: version `GLIBC_2.38' not found (required by /srv/uws_linux_x64_127.node)";
-const musl = 'Error: Error loading shared library ld-linux-x86-64.so.2: No such file or directory';
 
 test.each<[string, Partial<Facts>, string, string]>([
   ['a volatile cache', { devices: [{ name: 'sda', model: '', writeCache: 'write back' }] }, 'write cache', 'power cut'],
@@ -107,24 +96,6 @@ test.each<[string, Partial<Facts>, string, string]>([
   expect(found.map((row) => [row.check, row.verdict])).toEqual([[check, 'warn']]);
   expect(found[0]?.advice).toContain(advice);
   expect(canRun(evaluateChecks({ ...healthy, ...facts }))).toBe(true);
-});
-
-test.each<[string, Partial<Facts>, string]>([
-  [
-    'a library that is not installed',
-    { server: { ...healthy.server, package: '', error: "Cannot find package 'uWebSockets.js'" } },
-    'npm run build',
-  ],
-  ['no build for this Node version', { node: '22.9.0', server: unloadable(noBuild) }, 'no build for Node 22.9.0'],
-  ['a glibc that is too old', { server: unloadable(oldGlibc) }, 'needs glibc 2.38, but this system has 2.36'],
-  ['a C library other than glibc', { server: { ...unloadable(musl), glibc: undefined } }, 'distribution with glibc'],
-  ['a corrupt library file', { server: unloadable('Error: file too short') }, 'reinstall it'],
-])('%s: warns that node:http is used, and a node can still run', (_name, facts, advice) => {
-  const [found, ...others] = problems(facts);
-  expect([found?.check, found?.verdict, others]).toEqual(['HTTP server', 'warn', []]);
-  expect(found?.value).toContain('node:http');
-  expect(canRun(evaluateChecks({ ...healthy, ...facts }))).toBe(true);
-  expect(found?.advice).toContain(advice);
 });
 
 test.each<[string, Partial<Facts['directory']>, string]>([

@@ -1,7 +1,6 @@
 // The checks of `millrace doctor` for the machine. Each turns measured facts (facts.ts) into a row of the report: ok, a warning,
 // or a failure that would keep a node from running, with advice. They do no I/O, so tests can pass in any machine's facts.
 
-import { fallbackReason, serverAdvice } from '../../native/server-library.js';
 import { directoryRows } from './directory-verdicts.js';
 import type { Facts, SyncFact } from './facts.js';
 import { microseconds, type Row, row, size } from './format.js';
@@ -50,16 +49,6 @@ function explainUnavailable({ uringDisabled, seccompMode, kernel }: Facts): stri
   return `kernel ${kernel} may have been built without CONFIG_IO_URING`;
 }
 
-const check = 'HTTP server';
-
-/** Reports whether uWebSockets.js loads. Without it, the node serves HTTP with node:http. */
-function serverRow({ server, node }: Facts): Row {
-  const { package: name, build, error } = server;
-  if (error === '') return row(check, `uWebSockets.js (${name}, ${build})`);
-  const advice = `everything works, but HTTP requests take more CPU. To use uWebSockets.js: ${serverAdvice(server, node)}`;
-  return row(check, `node:http, because ${fallbackReason(error)}`, 'warn', advice);
-}
-
 /**
  * Evaluates the facts and returns every check, in the order in which an operator should fix them. The machine's own checks use
  * the facts that were gathered with the first data directory.
@@ -67,7 +56,6 @@ function serverRow({ server, node }: Facts): Row {
 export function evaluateChecks(facts: Facts, ...furtherDrives: readonly Facts[]): readonly Row[] {
   return [
     kernelRow(facts),
-    serverRow(facts),
     uringRow(facts),
     socketsRow(facts),
     fetchRow(facts),

@@ -4,6 +4,7 @@ import type { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { Semaphore } from '@millrace/common/semaphore';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupCoordinator } from '../../model/groups/group-ports.js';
+import type { HttpLibrary } from '../../model/http-library.js';
 import type {
   ClusterWatch,
   ConnectionLimiter,
@@ -20,7 +21,6 @@ import type { ServiceCaller } from '../../model/services.js';
 import type { TransactionCoordinator } from '../../model/transactions.js';
 import type { KeyStore } from '../../native/keys.js';
 import type { RecordViews, StaticFiles } from '../http/ports.js';
-import type { HttpLibrary } from '../http/uws-server.js';
 import type { KafkaSockets } from '../kafka/server.js';
 import { gatewayMetricDefinitions } from '../metrics/definitions.js';
 import { GatewayMetrics } from '../metrics/metrics.js';

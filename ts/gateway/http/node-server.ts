@@ -25,8 +25,8 @@ const serverOptions: ServerOptions = {
 };
 
 /**
- * The HTTP server on node:http, for systems where uWebSockets.js does not load. It listens on a Unix socket, to which the
- * native listener relays HTTP connections (../websocket/native/relay.ts).
+ * The default HTTP server, on node:http. It listens on a Unix socket, to which the native listener relays HTTP connections
+ * (../websocket/native/relay.ts).
  */
 export class NodeHttpServer implements HttpServer {
   readonly #socketPath: string;

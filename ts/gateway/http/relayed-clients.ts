@@ -1,9 +1,8 @@
 // Tells the HTTP server which client is behind a relayed connection (decision 0080).
 //
 // The relay starts each connection with a PROXY protocol header, which is the only per-connection state that uWebSockets.js
-// reveals for a Unix socket. That library also accepts such a header from the client, in front of a later request, so the
-// header must not hold the client's address. It holds a random token in its place. A client never sees a token, so a header
-// of its own only makes its connection unknown, and the server closes it.
+// reveals for a Unix socket. The header holds a random token in place of an address, and the token leads to the client. That
+// library also accepts such a header from the client, in front of a later request, but keeps the first one's token.
 
 import { randomBytes } from 'node:crypto';
 import type { ClientTransport } from '../../model/config/listeners.js';
@@ -22,6 +21,8 @@ export interface RelayedClient {
   readonly transport: ClientTransport;
   /** Stops relaying the client's input for good. Responses are still relayed. */
   readonly stopReading: () => void;
+  /** How many bytes of responses the relay has read from the server. */
+  readonly responsesSize: () => number;
   /** With security on, called when a request starts, and again if its sender turns out to be a user. */
   readonly onSender?: (sender: ClientTransport, isUser: boolean) => void;
 }

@@ -1,12 +1,9 @@
-import type uws from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { HttpLibrary, LibraryRequest, LibraryResponse } from '../../model/http-library.js';
 import type { HttpServer } from './message.js';
 import type { RelayedClient, RelayedClients } from './relayed-clients.js';
 import { type EncodedResponse, type HttpDispatcher, type HttpExchange, socketErrorMessage } from './server.js';
-
-/** The loaded library. It is injected because it does not load on every system. */
-export type HttpLibrary = typeof uws;
 
 /**
  * The HTTP server on uWebSockets.js. Like the one in node-server.ts, it listens on a Unix socket, to which the native listener
@@ -15,9 +12,11 @@ export type HttpLibrary = typeof uws;
 export class UwsHttpServer implements HttpServer {
   readonly #socketPath: string;
   readonly #library: HttpLibrary;
-  readonly #app: uws.TemplatedApp;
+  readonly #app: ReturnType<HttpLibrary['App']>;
+  /** Each client's `responsesSize` when its latest request arrived. */
+  readonly #responsesSizes = new WeakMap<RelayedClient, number>();
 
-  #listening: uws.us_listen_socket | undefined;
+  #listening: object | undefined;
   #isClosed = false;
 
   constructor(dispatcher: HttpDispatcher, socketPath: string, clients: RelayedClients, library: HttpLibrary) {
@@ -29,18 +28,30 @@ export class UwsHttpServer implements HttpServer {
       try {
         // The relay's PROXY protocol header has a token in place of the address, which identifies the real client.
         const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
-        if (client === undefined) response.close();
-        else dispatcher.dispatch(new UwsExchange(response, request, client));
+        const exchange =
+          client === undefined || this.#isPipelining(client) ? undefined : new UwsExchange(response, request, client);
+        if (exchange === undefined || hasAmbiguousLength(exchange.head.header)) response.close();
+        else dispatcher.dispatch(exchange);
       } catch (error) {
         dispatcher.ports.onFault(error);
       }
     });
   }
 
+  /**
+   * Whether a new request was sent without waiting for a response to the one before. The library would answer thousands of those in
+   * one turn, and keep the responses in memory without limit if the client does not read them.
+   */
+  #isPipelining(client: RelayedClient): boolean {
+    const sizeBefore = this.#responsesSizes.get(client);
+    const size = client.responsesSize();
+    this.#responsesSizes.set(client, size);
+    return size === sizeBefore;
+  }
+
   listen(): Promise<Result<void, string>> {
     return new Promise((resolve) => {
       this.#app.listen_unix((listening) => {
-        // On failure, the library passes a falsy value, despite its type declarations.
         this.#listening = listening || undefined;
         resolve(listening ? ok(undefined) : failed(socketErrorMessage));
       }, this.#socketPath);
@@ -56,13 +67,22 @@ export class UwsHttpServer implements HttpServer {
   }
 }
 
+/** A proxy may add a second X-Forwarded-For header after the client's. `hasAmbiguousLength` needs every value of the other two. */
+const joinedHeaders = new Set(['x-forwarded-for', 'content-length', 'transfer-encoding']);
+
+/**
+ * The library believes the first of two Content-Length headers, and takes any Transfer-Encoding for chunked. A proxy that decides
+ * otherwise would pass on the rest of the body as a request that it has never seen.
+ */
+function hasAmbiguousLength(header: (name: string) => string): boolean {
+  return header('content-length').includes(',') || !/^(chunked)?$/i.test(header('transfer-encoding'));
+}
+
 /** Copies the headers, because the request object is valid only during the library's callback. */
-function headersOf(request: uws.HttpRequest): (name: string) => string {
+function headersOf(request: LibraryRequest): (name: string) => string {
   const headers = new Map<string, string>();
   request.forEach((name, value) => {
-    // A proxy may add a second X-Forwarded-For header after the client's, so repeated ones are joined. An empty
-    // Transfer-Encoding header must not hide an earlier one either.
-    const earlier = name === 'x-forwarded-for' || name === 'transfer-encoding' ? headers.get(name) : undefined;
+    const earlier = joinedHeaders.has(name) ? headers.get(name) : undefined;
     headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   });
   return (name) => headers.get(name) ?? '';
@@ -73,10 +93,10 @@ class UwsExchange implements HttpExchange {
   readonly head: HttpExchange['head'];
   readonly stopReading: () => void;
   readonly onSender: RelayedClient['onSender'];
-  readonly #response: uws.HttpResponse;
+  readonly #response: LibraryResponse;
   #onFinished: (() => void) | undefined;
 
-  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, stopReading, onSender }: RelayedClient) {
+  constructor(response: LibraryResponse, request: LibraryRequest, { transport, stopReading, onSender }: RelayedClient) {
     this.head = {
       method: request.getCaseSensitiveMethod(),
       path: request.getUrl(),

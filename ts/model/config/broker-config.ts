@@ -203,9 +203,9 @@ export const brokerSettings = {
   },
   'http-server': {
     kind: 'choice',
-    choices: ['auto', 'library', 'node'],
-    default: 'auto',
-    help: 'HTTP server for REST, the console and health checks. library uses uWebSockets.js and node uses node:http. auto means library where its binary loads, and node elsewhere.',
+    choices: ['node', 'library'],
+    default: 'node',
+    help: 'HTTP server for REST, the console and health checks. node uses node:http. library uses uWebSockets.js, which parses requests less strictly, and needs x64 and glibc 2.38.',
   },
   'quarantine-corrupt': {
     kind: 'flag',

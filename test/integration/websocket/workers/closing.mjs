@@ -62,9 +62,12 @@ if (isMainThread) {
       throw error;
     },
   };
-  const { default: library } = await import('uWebSockets.js');
+  /** @type {typeof import('../../../../ts/native/server-library.js')} */
+  const { loadServerLibrary } = await import(new URL('../native/server-library.js', dist).href);
+  const library = loadServerLibrary();
+  if (!library.ok) throw new Error(library.error);
   const clients = new RelayedClients();
-  const server = new UwsHttpServer(new HttpDispatcher(ports), socketPath, clients, library);
+  const server = new UwsHttpServer(new HttpDispatcher(ports), socketPath, clients, library.value);
   await server.listen();
   parentPort?.once('message', () => {
     server.close();
@@ -72,5 +75,7 @@ if (isMainThread) {
     parentPort?.unref();
   });
   const transport = { host: '127.0.0.1', isTls: false, certificate: undefined };
-  parentPort?.postMessage(clients.add({ transport, stopReading: () => undefined }));
+  // All connections share this client, so each request must see another size, or it would count as pipelined.
+  let size = 0;
+  parentPort?.postMessage(clients.add({ transport, stopReading: () => undefined, responsesSize: () => size++ }));
 }

@@ -104,7 +104,8 @@ export class Relay {
       if (isUser) pool.reserveForUser(holder, host, 1);
       else pool.reserveForUntrusted(holder, host, 1);
     };
-    const header = this.#ports.clients.add({ transport, onSender, stopReading: () => client.unpipe() });
+    const responsesSize = () => pair.server?.bytesRead ?? 0;
+    const header = this.#ports.clients.add({ transport, onSender, responsesSize, stopReading: () => client.unpipe() });
     const destroyBoth = () => {
       client.destroy();
       pair.server?.destroy();
