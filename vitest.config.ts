@@ -11,19 +11,12 @@ type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 const longTests = '**/*.long.test.ts';
 const diskTests = 'test/fault/disk';
 
-/** Nodes serve HTTP with node:http, as the packages do. The `uwebsockets` stages set this variable to `library`. */
-const httpServer = { MILLRACE_HTTP_SERVER: process.env['MILLRACE_HTTP_SERVER'] ?? 'node' };
-
 /** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
 
-/**
- * V8's cache of compiled code saves a fifth of the CPU that a node takes to start. Some long tests count function calls, which is
- * imprecise in cached code, and the packages must run as they do for their users.
- */
+/** V8's cache of compiled code saves a third of the CPU that a node takes to start. The packages run as they do for their users. */
 const compileCache = { NODE_COMPILE_CACHE: join(dist, 'compile-cache') };
-const projectsWithoutCache = ['long', 'packages'];
 
 /** Tests import the sources of our packages, so that most of them need no build. */
 const ssr = { resolve: { conditions: [sourceCondition, 'node'] } };
@@ -41,9 +34,8 @@ function project(name: string, include: readonly string[], options: Options = {}
   if (name === 'long') exclude.push(`${diskTests}/**`);
   const env = {
     KAFKA_JVM_PERFORMANCE_OPTS: '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC',
-    ...(name !== 'packages' && httpServer),
     ...(!projectsThatDownload.includes(name) && withoutExtraCertificates),
-    ...(!projectsWithoutCache.includes(name) && compileCache),
+    ...(name !== 'packages' && compileCache),
   };
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
   return {

@@ -157,15 +157,45 @@ const longStages: readonly Stage[] = [
 
 // uWebSockets.js
 
-const libraryStages: readonly Stage[] = [];
+/**
+ * Runs tests of HTTP behaviour again, on uWebSockets.js; all other stages use node:http. The first of these stages may install a
+ * newer glibc for the others.
+ */
+const libraryStage = (project: string, files: readonly string[]): Stage => ({
+  ...under([node, 'test/support/with-uwebsockets.mjs'], vitestStage(`uwebsockets/${project}`, project, files, 'uwebsockets')),
+  lane: 'uwebsockets',
+});
+
+const libraryStages = [
+  libraryStage('integration', filesIn('integration', 'http/connections http/http tls/gateway websocket/listener')),
+  libraryStage('e2e', [
+    ...filesIn('e2e/node', 'http-server node silent-connections tls'),
+    ...filesIn('e2e/security', 'addresses quotas web-access web-matrix'),
+  ]),
+];
+
+const otherLibraryStages = [
+  libraryStage('long', [
+    ...filesIn('e2e/node', 'registry-api.long shutdown.long tls.long tls-principals.long'),
+    ...filesIn('e2e/security', 'addresses.long admin-client.long administration.long fail-closed.long inflated-requests.long'),
+    ...filesIn('e2e/security', 'visitor-tokens.long web-fuzz.long web-tokens.long'),
+    ...filesIn('e2e/browser', 'console-login.long other-origin.long'),
+  ]),
+  libraryStage('browser', filesIn('e2e/browser', 'console')),
+  libraryStage('conformance', filesIn('conformance', 'login-web')),
+];
 
 // Counted costs
 
 /** A count runs alone, because a slowed workload also counts more of the work of the node's timers. */
 const countStage = (name: string, path: string) => alone({ name, command: [node, `dist/bench/counts/${path}`], count: byRuns });
 
-/** Fails if the operations that a node performs for a fixed workload exceed their baseline. */
-const counts = countStage('counts', 'counts.js');
+const counts: readonly Stage[] = [
+  // Fails if the operations that a node performs for a fixed workload exceed their baseline.
+  countStage('counts', 'counts.js'),
+  // Fails if a request or an idle second takes more work beside thousands of idle partitions, clients or ACLs.
+  { ...countStage('idle-counts', 'idle/count-idle.js'), needs: ['x64Binutils'] },
+];
 
 const otherCounts = [
   // Fails if a route that should be native enters JavaScript for its records.
@@ -322,13 +352,16 @@ const quickFiles = [
   ...shortFiles(/^(ts|packages)\//),
   ...shortFiles(/^test\/integration\/(groups\/coordinator|kafka|sdk|security|transactions)\//),
   ...filesIn('integration/websocket', 'fetch key-reads tables'),
-  ...filesIn('e2e', 'cluster/replication node/node security/web-access cli/topics browser/example-page'),
+  ...filesIn('e2e/node', 'declared-topics node sdk-live-data'),
+  ...filesIn('e2e/cluster', 'read-committed sdk-groups sdk-transactions'),
+  ...filesIn('e2e/security', 'visitor-sdk web-access'),
+  ...filesIn('e2e', 'cli/readme cli/topics browser/example-page'),
   ...filesIn('conformance', 'kcat'),
 ].filter((path) => !slowIntegrationFiles.includes(path));
 
 /** The long tests that CI runs: cheap ones that cover the data path and HTTP. */
 const longFilesInCi = [
-  ...filesIn('e2e/node', 'deletion.long fast-path-messages.long filters.long http-server.long imports.long link.long'),
+  ...filesIn('e2e/node', 'deletion.long fast-path-messages.long filters.long imports.long link.long'),
   ...filesIn('e2e/node', 'record-validation.long registry-api.long sealed-segments.long serializers.long'),
   ...filesIn('e2e/cluster', 'sdk-filters.long serializers.long'),
 ];
@@ -343,13 +376,24 @@ const filesWithSeed = [
 const withMoreRuns = withEnv({ RANDOM_TEST_SCALE: process.env['RANDOM_TEST_SCALE'] ?? '4' });
 
 /** What both CI and `npm run test:all` run. */
-const commonStages = [rust, clippy, ...shortStages, ...mainClients, javaClient, linearizability, ...checks, counts];
+const commonStages = [
+  rust,
+  clippy,
+  ...shortStages,
+  ...libraryStages,
+  ...mainClients,
+  javaClient,
+  linearizability,
+  ...checks,
+  ...counts,
+];
 
 export const jobs = {
   quick: () => [quickRust, ...withOnly([...shortStages, ...mainClients], (path) => quickFiles.includes(path)), ...quickChecks],
   check: () => [clippy, ...checks],
   ci: () => [...commonStages, ...withOnly(longStages, (path) => longFilesInCi.includes(path)), postgresConnectors],
-  all: () => [...longStages, ...commonStages, rustLong, ...otherRustStages, ...libraryStages, ...otherCounts].map(withMoreRuns),
+  all: () =>
+    [...longStages, ...commonStages, rustLong, ...otherRustStages, ...otherLibraryStages, ...otherCounts].map(withMoreRuns),
   conformance: () => clientStages.map(withMoreRuns),
   servers: () => serverStages.map(withMoreRuns),
   // These decide whether a tag is published (.ci/release), so they must need no privileges.

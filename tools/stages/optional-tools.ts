@@ -107,6 +107,11 @@ export const optionalTools = {
     ],
     install: 'x64 and Node.js 26; with a glibc older than 2.38, also micromamba, from the Mamba project',
   },
+  // The idle counts rewrite the addon's x64 instructions.
+  x64Binutils: {
+    probe: ['sh', '-c', 'objdump --version && [ "$(uname -m)" = x86_64 ]'],
+    install: 'x64; apt-get install binutils',
+  },
   clippy: { probe: ['cargo', 'clippy', '--version'], install: 'rustup component add clippy' },
   // Some distributions ship venv without the pip that it needs, which only importing ensurepip reveals.
   python: { probe: ['sh', '-c', pythonProbe], install: 'Python 3.14, as .python-version says, with venv' },
