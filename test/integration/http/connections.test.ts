@@ -202,6 +202,21 @@ describe(httpServerName, () => {
   });
 });
 
+if (library !== undefined)
+  test('uWebSockets.js refuses a chunked body with 411, and takes no later request from its connection', async () => {
+    const socket = connectRaw((await start()).port);
+    const served = vi.spyOn(HttpHandler.prototype, 'serve');
+    onTestFinished(() => served.mockRestore());
+    const response = once(socket, 'data');
+    // The library would read the size "1;e" as more than 1, and take the next request for a part of this body.
+    socket.write(
+      `POST /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\ntransfer-encoding: chunked\r\n\r\n1;e\r\nx\r\n0\r\n\r\n${get}\r\n`,
+    );
+    expect(String(await response)).toMatch(/^HTTP\/1.1 411 /);
+    await closed(socket);
+    expect(served).not.toHaveBeenCalled();
+  });
+
 if (library === undefined) {
   test.each([
     ['plain requests', 'GET / HTTP/1.1\r\nhost:\r\n\r\n'],
@@ -252,17 +267,16 @@ describe('an address whose rejected bodies have used up its element quota', () =
       });
     });
 
-  test('cannot send chunks, while its other requests and other addresses are served', async () => {
-    const { port } = await start(settings);
-    // node:http merges the chunks that it parses in one call, so each is padded with an extension. uWebSockets.js would
-    // misread that as a part of the size.
-    const extension = library === undefined ? `;${'e'.repeat(2048)}` : '';
-    const flood = `${chunkedHead}${`1${extension}\r\nx\r\n`.repeat(1100)}0\r\n\r\n`;
-    expect([await statusOf(port, flood), await statusOf(port, flood)]).toEqual(['closed', 'closed']);
-    const small = `${chunkedHead}1\r\nx\r\n0\r\n\r\n`;
-    expect([await statusOf(port, small), await statusOf(port, small, '127.0.0.2')]).toEqual(['429', '405']);
-    expect(await statusOf(port, 'GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n')).toBe('200');
-  });
+  if (library === undefined)
+    test('cannot send chunks, while its other requests and other addresses are served', async () => {
+      const { port } = await start(settings);
+      // node:http merges the chunks that it parses in one call, so each is padded with an extension.
+      const flood = `${chunkedHead}${`1;${'e'.repeat(2048)}\r\nx\r\n`.repeat(1100)}0\r\n\r\n`;
+      expect([await statusOf(port, flood), await statusOf(port, flood)]).toEqual(['closed', 'closed']);
+      const small = `${chunkedHead}1\r\nx\r\n0\r\n\r\n`;
+      expect([await statusOf(port, small), await statusOf(port, small, '127.0.0.2')]).toEqual(['429', '405']);
+      expect(await statusOf(port, 'GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n')).toBe('200');
+    });
 
   test('is told that a body is too large, and the rest of that body is not read', async () => {
     const { port } = await start(settings);

@@ -1,7 +1,7 @@
 import { request } from 'node:http';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { HttpHandler } from '../../../ts/gateway/http/http.js';
-import { httpServerName } from '../../support/gateway/http-server.js';
+import { httpServerName, library } from '../../support/gateway/http-server.js';
 import { page, TestGateway } from '../../support/gateway/test-gateway.js';
 
 describe(httpServerName, () => {
@@ -149,7 +149,7 @@ describe(httpServerName, () => {
       for (let index = 0; index < 5; index++) sending.write('x'.repeat(5_000));
       sending.end();
     });
-    expect(status).toBe(413);
+    expect(status).toBe(library === undefined ? 413 : 411);
   });
 
   test('serves static files with type, ETag and CSP, and rejects unknown paths and methods', async () => {

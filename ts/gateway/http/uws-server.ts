@@ -30,7 +30,8 @@ export class UwsHttpServer implements HttpServer {
         const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
         const exchange =
           client === undefined || this.#isPipelining(client) ? undefined : new UwsExchange(response, request, client);
-        if (exchange === undefined || hasAmbiguousLength(exchange.head.header)) response.close();
+        if (exchange === undefined || exchange.head.header('content-length').includes(',')) response.close();
+        else if (exchange.head.header('transfer-encoding') !== '') exchange.send(lengthRequired);
         else dispatcher.dispatch(exchange);
       } catch (error) {
         dispatcher.ports.onFault(error);
@@ -67,16 +68,14 @@ export class UwsHttpServer implements HttpServer {
   }
 }
 
-/** A proxy may add a second X-Forwarded-For header after the client's. `hasAmbiguousLength` needs every value of the other two. */
+/** A proxy may add a second X-Forwarded-For header after the client's. Any value of the other two can make a request ambiguous. */
 const joinedHeaders = new Set(['x-forwarded-for', 'content-length', 'transfer-encoding']);
 
 /**
- * The library believes the first of two Content-Length headers, and takes any Transfer-Encoding for chunked. A proxy that decides
- * otherwise would pass on the rest of the body as a request that it has never seen.
+ * A body needs exactly one Content-Length. The library believes the first of two, and reads a chunk's extension as a part of its
+ * size. A proxy that finds the end of the body elsewhere would pass on a request that it has never seen.
  */
-function hasAmbiguousLength(header: (name: string) => string): boolean {
-  return header('content-length').includes(',') || !/^(chunked)?$/i.test(header('transfer-encoding'));
-}
+const lengthRequired = { status: 411, headers: {}, body: new Uint8Array(), contentLength: 0, closesConnection: true };
 
 /** Copies the headers, because the request object is valid only during the library's callback. */
 function headersOf(request: LibraryRequest): (name: string) => string {

@@ -205,7 +205,7 @@ export const brokerSettings = {
     kind: 'choice',
     choices: ['node', 'library'],
     default: 'node',
-    help: 'HTTP server for REST, the console and health checks. node uses node:http. library uses uWebSockets.js, which parses requests less strictly, and needs x64 and glibc 2.38.',
+    help: 'HTTP server for REST, the console and health checks. node uses node:http. library uses uWebSockets.js, which refuses chunked request bodies, and needs x64 and glibc 2.38.',
   },
   'quarantine-corrupt': {
     kind: 'flag',
