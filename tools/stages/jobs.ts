@@ -71,8 +71,16 @@ const filterable = (stage: Stage): Stage => ({ ...stage, filter: (pattern) => [p
 const clippy = clippyStage('clippy', '--all-targets');
 const rust = filterable(rustStage('rust', ...withoutNode, '--lib', '--', ...skipping(longRustTests)));
 
-/** Without the optimizer, the crate compiles in a third of the time. */
-const unoptimized = ['--config', 'profile.dev.package.millrace-native.opt-level=0'];
+/**
+ * Compiles the tests in a quarter of the time: with the dependencies that the addon's build has left, and without optimizing our
+ * own crate.
+ */
+const unoptimized = [
+  '--release',
+  ...['opt-level=0', 'debug-assertions=true', 'overflow-checks=true', 'incremental=true', 'codegen-units=64'].flatMap(
+    (setting) => ['--config', `profile.release.package.millrace-native.${setting}`],
+  ),
+];
 
 /** The simulations, and the tests that move megabytes. Unoptimized, they would take longer than the optimizer does. */
 const rustTestsThatNeedOptimizer = [
