@@ -25,6 +25,7 @@ const under = (prefix: readonly [string, ...string[]], stage: Stage): Stage => (
 /** A private namespace removes the stage's mounts or network interfaces however it ends. */
 const unshared = (kind: 'mount' | 'net', stage: Stage) => under(['unshare', `--${kind}`], stage);
 
+const takingHours = (stage: Stage): Stage => ({ ...stage, secondsMax: 10_800 });
 const alone = (stage: Stage): Stage => ({ ...stage, runsAlone: true });
 
 // Static checks
@@ -161,7 +162,7 @@ const longStages: readonly Stage[] = [
   alone({ ...aloneFiles, command: [...aloneFiles.command, '--no-file-parallelism'] }),
   // Its load has a fixed rate that takes more than a core, and a client that falls behind counts as stuck.
   alone(vitestStage('long/cluster-faults', 'cluster-faults', filesIn('fault/cluster', 'campaign'))),
-].map((stage) => ({ ...stage, secondsMax: 10_800 }));
+].map(takingHours);
 
 // uWebSockets.js
 
@@ -402,8 +403,8 @@ export const jobs = {
   ci: () => [...commonStages, ...withOnly(longStages, (path) => longFilesInCi.includes(path)), postgresConnectors],
   all: () =>
     [...longStages, ...commonStages, rustLong, ...otherRustStages, ...otherLibraryStages, ...otherCounts].map(withMoreRuns),
-  conformance: () => clientStages.map(withMoreRuns),
-  servers: () => serverStages.map(withMoreRuns),
+  conformance: () => clientStages.map(withMoreRuns).map(takingHours),
+  servers: () => serverStages.map(withMoreRuns).map(takingHours),
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
   packages: () => [
     ...onPackages(packageTests('contents', 'contents libraries registry'), packageTests('arm64', 'arm64', 'arm64', 'chromium')),
@@ -449,5 +450,5 @@ export const sanitizerStages = withOnly(
     toolsOf(path).length === 0 &&
     (isLong(path)
       ? [...longFilesInCi, ...longFilesOfNativeMemory].includes(path)
-      : /^test\/(integration|e2e|fault\/crash)\//.test(path)),
+      : /^(test\/(integration|e2e|fault\/crash)|examples)\//.test(path)),
 );

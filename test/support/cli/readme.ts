@@ -47,5 +47,5 @@ export function imitateClone(directory: string, host: string): void {
   mkdirSync(join(directory, 'bin'));
   writeFileSync(join(directory, 'bin/cluster'), tool, { mode: 0o755 });
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ scripts: { cluster: 'exec bin/cluster' } }));
-  for (const name of ['dist', 'node_modules']) symlinkSync(join(root, name), join(directory, name));
+  for (const name of ['dist', 'node_modules', 'tools']) symlinkSync(join(root, name), join(directory, name));
 }

@@ -257,10 +257,7 @@ export class HttpDispatcher {
     );
   }
 
-  /**
-   * uWebSockets.js goes on delivering chunks after a response, and its connection can no longer be closed then. A chunked body is
-   * therefore discarded until its end, while its chunks are still counted.
-   */
+  /** A chunked body has no declared size to charge. It is therefore discarded until its end, while its chunks are counted. */
   #rejectBody(request: InFlightRequest, rejection: HttpResponse, isLast: boolean): void {
     this.#releaseBody(request);
     request.rejection = rejection;
