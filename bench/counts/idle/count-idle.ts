@@ -47,8 +47,11 @@ const livenessCosts: Readonly<Record<string, Counts>> = {
 const upkeepCostMax = countsOf(60, 60, 4096, 0.2);
 
 const [warmUpCount, operationSamplesCount, idleSamplesCount] = [30, 24, 5];
-/** Work that follows the setup, or a busy machine, only adds steps. A cost that has really grown is too high every time. */
-const attemptsMax = 4;
+/**
+ * The pauses before a measurement that was too high is taken again. The setup leaves work behind, such as writing 6,000 replicas'
+ * first records to their segments, which can outlast several measurements. A cost that has really grown is too high every time.
+ */
+const pausesMs = [1000, 2000, 4000, 8000];
 
 interface Check {
   readonly name: string;
@@ -106,11 +109,14 @@ async function idleCheck(meter: StepMeter, pids: readonly number[]) {
   return { name: 'idle second', alone, take, judge };
 }
 
-async function measure({ take, judge }: Check, kinds: readonly string[]) {
-  for (let attempt = 1; ; attempt++) {
+async function measure({ name, take, judge }: Check, kinds: readonly string[]) {
+  for (const pauseMs of pausesMs) {
     const verdict = judge(await take(), kinds);
-    if (verdict.growth.length === 0 || attempt === attemptsMax) return verdict;
+    if (verdict.growth.length === 0) return verdict;
+    console.log(`${name} is too high, and is measured again in ${pauseMs} ms`);
+    await sleep(pauseMs);
   }
+  return judge(await take(), kinds);
 }
 
 const totalsOf = (cost: Cost) => meters.map((meter) => Math.round(sum(cost[meter].values())));
