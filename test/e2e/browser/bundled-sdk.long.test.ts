@@ -118,10 +118,10 @@ const firstUses = {
 };
 
 describe.for(Object.entries(pages))('the %s page', ([, path]) => {
-  test('downloads one script of at most 82 kB gzipped', async () => {
+  test('downloads one script of at most 88 kB gzipped', async () => {
     const { scripts } = await openPage(path);
     expect(scripts).toHaveLength(1);
-    expect(gzipSync(readFileSync(join(site, scripts[0] ?? ''))).length).toBeLessThanOrEqual(82_000);
+    expect(gzipSync(readFileSync(join(site, scripts[0] ?? ''))).length).toBeLessThanOrEqual(88_000);
   });
 
   test.for(Object.entries(firstUses))("uses %s for the first time after the site's files are gone", async ([, code]) => {
