@@ -69,6 +69,44 @@ test('a controller that has just been cut off allows no stop', async () => {
   });
 });
 
+test('a clean stop of the controller fails no command, although none may be repeated', async () => {
+  await withCluster(1, threeVoters, async (cluster) => {
+    await cluster.heal();
+    cluster.createTopic(controllerOf(cluster), 't');
+    await cluster.advance(100);
+    const outcomes: string[] = [];
+    for (let round = 0; round < 20; round++) {
+      await cluster.heal();
+      const controller = controllerOf(cluster);
+      let isStopped = false;
+      const keepAltering = (run: typeof controller) =>
+        cluster.command(
+          run,
+          'alter',
+          (commands) => commands.alterTopic('t', { set: { 'retention.ms': `${1000 + outcomes.length}` }, reset: [] }, false),
+          (result) => {
+            outcomes.push(result.ok ? 'done' : result.error.error);
+            if (!isStopped) keepAltering(run);
+          },
+        );
+      // With only one fast disk, the successor has an entry long before a majority does.
+      const others = cluster.runs.filter((run) => run !== controller);
+      for (const run of [controller, ...others.slice(round % 2)].slice(0, 2)) run.syncMsMax = 30;
+      for (const run of [...others, ...others, ...others]) keepAltering(run);
+      controller.process.run(async () => {
+        await controller.controlPlane.handOver();
+        isStopped = true;
+      });
+      while (!isStopped) await cluster.advance(1);
+      await cluster.advance(5);
+      expect(cluster.controller).not.toBe(controller);
+      cluster.crash(controller.nodeId, 'exit');
+    }
+    await cluster.heal();
+    expect(new Set(outcomes)).toEqual(new Set(['done']));
+  });
+});
+
 test('a topic and a block of producer IDs that were in flight when the controller died are not issued twice', async () => {
   await withCluster(1, threeVoters, async (cluster) => {
     let inheritedCount = 0;

@@ -77,12 +77,16 @@ export class ControllerClient {
     else this.#send(call);
   }
 
-  /** Sends the waiting requests, and gives up on those in flight to a node that is no longer the controller. */
+  /**
+   * Sends the waiting requests, and repeats those in flight to a node that is no longer the controller. One that may not be repeated
+   * keeps waiting for that node, whose response can arrive after the news of its successor.
+   */
   review(): void {
     for (const call of [...this.#calls]) {
       const { leader, member } = this.#raft.state;
       // A request to this node's own controller always gets a response.
-      if (call.attempt !== undefined && ![leader, member].includes(call.attempt.controller)) this.#onOutcomeUnknown(call);
+      const isAtFormerController = call.attempt !== undefined && ![leader, member].includes(call.attempt.controller);
+      if (isAtFormerController && isRepeatable(call.request.name)) this.#onOutcomeUnknown(call);
       this.#send(call);
     }
   }

@@ -52,6 +52,8 @@ export class Registration {
   readonly #quorumEpochAtStart: number;
   #isRequesting = false;
   #isStopping = false;
+  /** A clean stop that waits for the entry in flight, before it passes the leadership of the quorum on. */
+  #onSettled: (() => void) | undefined;
   #onTransferred: (() => void) | undefined;
 
   constructor(ports: RegistrationPorts) {
@@ -70,6 +72,7 @@ export class Registration {
   /** Called on every tick, and when the metadata or the controller has changed. */
   review(): void {
     const { client, replica } = this.#ports;
+    if (replica.raft.state.lastIndex <= replica.raft.appliedIndex) this.#onSettled?.();
     if (client.controller !== 0 && !replica.raft.state.isLeader) this.#onTransferred?.();
     if (this.#isRequesting || this.#isStopping || client.controller === 0) return;
     const { node, drives = [] } = this;
@@ -106,7 +109,12 @@ export class Registration {
       done();
       return;
     }
-    const next = withDeadline(clock, handoverWaitMs, () => this.#transferLeadership(withDeadline(clock, transferWaitMs, done)));
+    const transfer = () => this.#transferLeadership(withDeadline(clock, transferWaitMs, done));
+    const next = withDeadline(clock, handoverWaitMs, () => {
+      // A leader that steps down does not learn whether its last entry commits, so that entry's commands would fail.
+      this.#onSettled = withDeadline(clock, transferWaitMs, transfer);
+      this.review();
+    });
     client.call('stopNode', runOf(node), ({ result, index }) => (result.ok ? awaitOtherNodes(links, index, next) : next()));
   }
 
