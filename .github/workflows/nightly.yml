@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [all, conformance, servers, hosts, playbook, emulators, seeds, large-backup]
+        job: [all, applications, conformance, servers, hosts, playbook, emulators, seeds, large-backup]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false, fetch-depth: 0 }

@@ -164,6 +164,10 @@ const longStages: readonly Stage[] = [
   alone(vitestStage('long/cluster-faults', 'cluster-faults', filesIn('fault/cluster', 'campaign'))),
 ].map(takingHours);
 
+/** Matches the long tests of what is built on the broker: Streams, Connect, the console, the examples and our own tools. */
+const applicationFile =
+  /^(tools|bench)\/|^test\/(fault\/crash\/(streams|connect)\/|e2e\/(examples\/|node\/(streams|connect)|browser\/(console|on-call|market|clickstream)))/;
+
 // uWebSockets.js
 
 /**
@@ -402,7 +406,15 @@ export const jobs = {
   check: () => [clippy, ...checks],
   ci: () => [...commonStages, ...withOnly(longStages, (path) => longFilesInCi.includes(path)), postgresConnectors],
   all: () =>
-    [...longStages, ...commonStages, rustLong, ...otherRustStages, ...otherLibraryStages, ...otherCounts].map(withMoreRuns),
+    [
+      ...withOnly(longStages, (path) => !applicationFile.test(path)),
+      ...commonStages,
+      rustLong,
+      ...otherRustStages,
+      ...otherLibraryStages,
+      ...otherCounts,
+    ].map(withMoreRuns),
+  applications: () => withOnly(longStages, (path) => applicationFile.test(path)),
   conformance: () => clientStages.map(withMoreRuns).map(takingHours),
   servers: () => serverStages.map(withMoreRuns).map(takingHours),
   // These decide whether a tag is published (.ci/release), so they must need no privileges.
