@@ -51,7 +51,7 @@ const [warmUpCount, operationSamplesCount, idleSamplesCount] = [30, 24, 5];
  * The pauses before a measurement that was too high is taken again. The setup leaves work behind, such as writing 6,000 replicas'
  * first records to their segments, which can outlast several measurements. A cost that has really grown is too high every time.
  */
-const pausesMs = [1000, 2000, 4000, 8000];
+const pausesMs = [1000, 2000, 4000, 8000, 16_000];
 
 interface Check {
   readonly name: string;
@@ -113,7 +113,7 @@ async function measure({ name, take, judge }: Check, kinds: readonly string[]) {
   for (const pauseMs of pausesMs) {
     const verdict = judge(await take(), kinds);
     if (verdict.growth.length === 0) return verdict;
-    console.log(`${name} is too high, and is measured again in ${pauseMs} ms`);
+    console.log([`${name} is too high, and is measured again in ${pauseMs} ms`, ...verdict.growth].join('\n  '));
     await sleep(pauseMs);
   }
   return judge(await take(), kinds);
