@@ -52,7 +52,7 @@ export class Registration {
   readonly #quorumEpochAtStart: number;
   #isRequesting = false;
   #isStopping = false;
-  /** A clean stop that waits for the entry in flight, before it passes the leadership of the quorum on. */
+  /** Continues a clean stop once every entry of the metadata log is applied. The node then transfers its Raft leadership. */
   #onSettled: (() => void) | undefined;
   #onTransferred: (() => void) | undefined;
 

@@ -257,7 +257,7 @@ export class HttpDispatcher {
     );
   }
 
-  /** A chunked body has no declared size to charge. It is therefore discarded until its end, while its chunks are counted. */
+  /** A rejected body counts against a quota. A chunked one declares no size, so it is first read to its end and discarded. */
   #rejectBody(request: InFlightRequest, rejection: HttpResponse, isLast: boolean): void {
     this.#releaseBody(request);
     request.rejection = rejection;
