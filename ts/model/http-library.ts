@@ -24,7 +24,8 @@ export interface LibraryResponse {
   cork(callback: () => void): void;
   writeStatus(status: string): void;
   writeHeader(name: string, value: string): void;
-  endWithoutBody(contentLength: number | undefined, closesConnection: boolean): void;
+  end(body: undefined, closesConnection: boolean): void;
+  endWithoutBody(contentLength: number, closesConnection: boolean): void;
   tryEnd(chunk: Uint8Array, totalSize: number): [isTaken: boolean, isDone: boolean];
   close(): void;
 }

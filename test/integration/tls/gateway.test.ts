@@ -10,7 +10,7 @@ import { Connection } from '../../../ts/gateway/websocket/connection.js';
 import { createTlsCredentials } from '../../../ts/native/tls.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { Client } from '../../support/gateway/client.js';
-import { httpServerName, library } from '../../support/gateway/http-server.js';
+import { httpServerName } from '../../support/gateway/http-server.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { batchOf, large, TestGateway } from '../../support/gateway/test-gateway.js';
 import { connectWithTls } from '../../support/tls-clients.js';
@@ -82,8 +82,7 @@ describe(httpServerName, () => {
     await exchange(used, get('/healthz'));
     const [real] = transportsServed();
     for (const socket of [fresh, used]) await exchange(socket, forged);
-    // uWebSockets.js skips the header before a connection's second request. Everywhere else, it ends the connection.
-    expect(transportsServed()).toEqual(library === undefined ? [real] : [real, real]);
+    expect(transportsServed()).toEqual([real]);
     for (const socket of [fresh, used]) socket.destroy();
   });
 

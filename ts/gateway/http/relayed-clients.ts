@@ -1,8 +1,7 @@
 // Tells the HTTP server which client is behind a relayed connection (decision 0080).
 //
 // The relay starts each connection with a PROXY protocol header, which is the only per-connection state that uWebSockets.js
-// reveals for a Unix socket. The header holds a random token in place of an address, and the token leads to the client. That
-// library also accepts such a header from the client, in front of a later request, but keeps the first one's token.
+// reveals for a Unix socket. The header holds a random token in place of an address, and the token leads to the client.
 
 import { randomBytes } from 'node:crypto';
 import type { ClientTransport } from '../../model/config/listeners.js';

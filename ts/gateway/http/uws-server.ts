@@ -3,7 +3,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpLibrary, LibraryRequest, LibraryResponse } from '../../model/http-library.js';
 import type { HttpServer } from './message.js';
 import type { RelayedClient, RelayedClients } from './relayed-clients.js';
-import { type EncodedResponse, type HttpDispatcher, type HttpExchange, socketErrorMessage } from './server.js';
+import { type EncodedResponse, type HttpDispatcher, type HttpExchange, headSizeMax, socketErrorMessage } from './server.js';
 
 /**
  * The HTTP server on uWebSockets.js. Like the one in node-server.ts, it listens on a Unix socket, to which the native listener
@@ -30,7 +30,7 @@ export class UwsHttpServer implements HttpServer {
         const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
         const exchange =
           client === undefined || this.#isPipelining(client) ? undefined : new UwsExchange(response, request, client);
-        if (exchange === undefined || exchange.head.header('content-length').includes(',')) response.close();
+        if (exchange === undefined) response.close();
         else if (exchange.head.header('transfer-encoding') !== '') exchange.send(lengthRequired);
         else dispatcher.dispatch(exchange);
       } catch (error) {
@@ -68,20 +68,53 @@ export class UwsHttpServer implements HttpServer {
   }
 }
 
-/** A proxy may add a second X-Forwarded-For header after the client's. Any value of the other two can make a request ambiguous. */
-const joinedHeaders = new Set(['x-forwarded-for', 'content-length', 'transfer-encoding']);
-
 /**
- * A body needs exactly one Content-Length. The library believes the first of two, and reads a chunk's extension as a part of its
- * size. A proxy that finds the end of the body elsewhere would pass on a request that it has never seen.
+ * Returns a function that takes a connection's input before the library does, and returns false at the first ambiguous head.
+ *
+ * The library believes the first of two Content-Length headers, and hides all headers after one with an empty name. Say a proxy
+ * passes on ": a" and then "Content-Length: 50". The library would take those 50 bytes for a request that the proxy has never seen.
  */
+export function newInputCheck(): (chunk: Buffer) => boolean {
+  let unfinishedHead = Buffer.alloc(0);
+  let bodyLeft = 0;
+  return (chunk) => {
+    let rest = unfinishedHead.length === 0 ? chunk : Buffer.concat([unfinishedHead, chunk]);
+    for (;;) {
+      const skipped = Math.min(bodyLeft, rest.length);
+      bodyLeft -= skipped;
+      const end = rest.indexOf('\r\n\r\n', skipped);
+      if (end === -1) {
+        unfinishedHead = Buffer.from(rest.subarray(skipped));
+        return unfinishedHead.length <= headSizeMax;
+      }
+      const size = bodySizeOf(rest.toString('latin1', skipped, end));
+      if (size === undefined) return false;
+      bodyLeft = size;
+      rest = rest.subarray(end + 4);
+    }
+  };
+}
+
+/** Returns `undefined` for an ambiguous head. A chunked body has no end here, because `lengthRequired` closes its connection. */
+function bodySizeOf(head: string): number | undefined {
+  const [requestLine = '', ...headers] = head.split('\r\n');
+  if (!/^[^\r\n]+$/.test(requestLine) || !headers.every((line) => /^[\w!#$%&'*+.^`|~-]+:[^\r\n]*$/.test(line))) return undefined;
+  const [header, another] = headers.filter((line) => /^(content-length|transfer-encoding):/i.test(line));
+  if (header === undefined) return 0;
+  if (another !== undefined) return undefined;
+  if (/^transfer-encoding:[ \t]*chunked[ \t]*$/i.test(header)) return Number.POSITIVE_INFINITY;
+  const digits = /^content-length:[ \t]*(\d{1,15})[ \t]*$/i.exec(header)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
+/** The response to a chunked body. The library reads a chunk's extension as a part of its size, and so misses the body's end. */
 const lengthRequired = { status: 411, headers: {}, body: new Uint8Array(), contentLength: 0, closesConnection: true };
 
 /** Copies the headers, because the request object is valid only during the library's callback. */
 function headersOf(request: LibraryRequest): (name: string) => string {
   const headers = new Map<string, string>();
   request.forEach((name, value) => {
-    const earlier = joinedHeaders.has(name) ? headers.get(name) : undefined;
+    const earlier = headers.get(name);
     headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   });
   return (name) => headers.get(name) ?? '';
@@ -122,11 +155,17 @@ class UwsExchange implements HttpExchange {
       this.#response.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Status'}`);
       for (const [name, value] of Object.entries(headers)) this.#response.writeHeader(name, value);
       if (body.length > 0) {
-        if (closesConnection) this.#response.writeHeader('connection', 'close');
+        if (closesConnection) {
+          // `tryEnd` cannot close the connection. Without input it ends at the library's idle timeout.
+          this.#response.writeHeader('connection', 'close');
+          this.stopReading();
+        }
         this.#sendBody(body);
         return;
       }
-      this.#response.endWithoutBody(contentLength, closesConnection);
+      // Only a HEAD request has a length here. The library has no idle timeout after `endWithoutBody`, so that always closes.
+      if (contentLength) this.#response.endWithoutBody(contentLength, true);
+      else this.#response.end(undefined, closesConnection);
       this.#finish();
     });
   }

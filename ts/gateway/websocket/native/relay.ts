@@ -36,6 +36,8 @@ export interface RelayPorts {
   readonly addresses: WebSocketListenerPorts['addresses'];
   readonly isSecured: boolean;
   rejected(rejection: Rejection): void;
+  /** Returns a function for one connection's input, which closes the connection by returning false. */
+  readonly newInputCheck: (() => (chunk: Buffer) => boolean) | undefined;
   /** How long a connection may go without traffic in either direction. */
   readonly idleMsMax: number;
   /** How long a client gets to read the final response. */
@@ -121,6 +123,8 @@ export class Relay {
     // An error on either side closes both, so that the other side does not keep waiting.
     client.on('error', destroyBoth);
     const head = Buffer.concat([header, ...received]);
+    const check = this.#ports.newInputCheck?.();
+    if (check?.(head.subarray(header.length)) === false) destroyBoth();
     this.#connectOrDefer(() => {
       if (client.destroyed) return;
       const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
@@ -128,6 +132,8 @@ export class Relay {
       server.on('error', destroyBoth);
       server.once('close', () => client.end(() => client.destroy()));
       server.write(head);
+      // This listener runs before the pipe's, so the server never gets a chunk that fails the check.
+      if (check !== undefined) client.on('data', (chunk: Buffer) => check(chunk) || destroyBoth());
       client.pipe(server);
       server.pipe(client);
     });

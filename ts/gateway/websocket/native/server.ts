@@ -14,7 +14,7 @@ import type { HttpServer } from '../../http/message.js';
 import { NodeHttpServer } from '../../http/node-server.js';
 import { RelayedClients } from '../../http/relayed-clients.js';
 import { HttpDispatcher, headSizeMax } from '../../http/server.js';
-import { UwsHttpServer } from '../../http/uws-server.js';
+import { newInputCheck, UwsHttpServer } from '../../http/uws-server.js';
 import { requireSynced } from '../../operations/produce.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
 import type { SocketBuffers } from '../../settings.js';
@@ -110,7 +110,16 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       ? new UwsHttpServer(this.#dispatcher, socketPath, clients, library)
       : new NodeHttpServer(this.#dispatcher, socketPath, clients);
     const { addresses, idleMsMax, rejected, isSecured = false } = ports;
-    this.#relay = new Relay(socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected, isSecured });
+    this.#relay = new Relay(socketPath, {
+      clients,
+      clock,
+      addresses,
+      idleMsMax,
+      lingerMsMax,
+      rejected,
+      isSecured,
+      newInputCheck: library && newInputCheck,
+    });
     this.#sender = new Sender({
       net: options.net,
       onBuffered: (number, bufferedSize) => this.#onBuffered(number, bufferedSize),
