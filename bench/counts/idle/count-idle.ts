@@ -46,7 +46,9 @@ const livenessCosts: Readonly<Record<string, Counts>> = {
  */
 const upkeepCostMax = countsOf(60, 60, 4096, 0.2);
 
-const [warmUpCount, operationSamplesCount, idleSamplesCount] = [30, 24, 5];
+const [warmUpCount, operationSamplesCount] = [30, 24];
+/** Every measurement of the idle seconds must include a run of retention. Otherwise a second attempt could miss its cost. */
+const idleSamplesCount = 10;
 /**
  * The pauses before a measurement that was too high is taken again. The setup leaves work behind, such as writing 6,000 replicas'
  * first records to their segments, which can outlast several measurements. A cost that has really grown is too high every time.
