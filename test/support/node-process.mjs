@@ -75,8 +75,11 @@ export function spawnNode(
     env: { ...process.env, ...env },
   });
   running.set(child, data);
-  const exited = once(child, 'close').then(([code]) => {
+  const exited = once(child, 'close').then(([code, signal]) => {
     running.delete(child);
+    // No test may be waiting for a shared node, so its crash is an uncaught error, which fails the test run.
+    if (keptDirectories.has(dirname(data)) && code !== 0 && signal !== 'SIGKILL')
+      void Promise.reject(new Error(`a shared node has crashed with ${signal ?? code}:\n${log.slice(-5).join('\n')}`));
     return /** @type {number | null} */ (code);
   });
   /** @type {string[]} */

@@ -92,8 +92,6 @@ export const sharedCluster = shared<ProcessCluster>(
   (directory) => startInRacks(directory, sharedClusterOptions),
   async (cluster) => {
     const stoppedIds = cluster.nodeIds.filter((nodeId) => !cluster.node(nodeId).isRunning());
-    for (const { exited, log } of stoppedIds.map((nodeId) => cluster.node(nodeId)))
-      expect(await exited, `a shared node has failed: ${log.at(-1)}`).toBeOneOf([0, null]);
     await Promise.all(stoppedIds.map((nodeId) => cluster.start(nodeId)));
     const admin = adminClient(cluster.gateways);
     const onEveryNode = async (check: (each: Admin) => Promise<void>) => {

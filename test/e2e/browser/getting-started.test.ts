@@ -1,6 +1,5 @@
 // Follows docs/getting-started.md as a reader would, on a loopback address of its own. SCREENSHOT_FILE saves the guide's picture.
 
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +8,7 @@ import { connect, json } from '@millrace/client';
 import { read } from '@millrace/client/low-level';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
-import { blocksOf, imitateClone, killGroup, runInShell } from '../../support/cli/readme.js';
+import { blocksOf, imitateClone, killGroup, runInShell, spawnShell } from '../../support/cli/readme.js';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { launch } from './chromium.js';
 
@@ -17,7 +16,7 @@ const patience = { timeout: 120_000 };
 
 /** Starts a command that keeps running, and waits until it has printed `text`. */
 async function openTerminal(cwd: string, command: string, text: string) {
-  const terminal = { shell: spawn('bash', ['-c', `exec 2>&1; exec ${command}`], { cwd, detached: true }), output: '' };
+  const terminal = { shell: spawnShell(cwd, `exec 2>&1; exec ${command}`), output: '' };
   terminal.shell.stdout.on('data', (chunk) => {
     terminal.output += chunk;
   });

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,11 +11,16 @@ export function blocksOf(heading: string, document = 'README.md', language = 'sh
   return [...body.matchAll(/```(\w+)\n([\s\S]*?)```/g)].flatMap(([, name, block = '']) => (name === language ? block : []));
 }
 
+/** Runs a script in its own process group, for `killGroup`. The group also ends with this process, which holds its descriptor 3. */
+export function spawnShell(cwd: string, script: string): ChildProcessWithoutNullStreams {
+  const watchdog = '(read _ <&3; kill -9 0) &> /dev/null & disown';
+  return spawn('bash', ['-c', `${watchdog}\n${script}`], { cwd, detached: true, stdio: ['pipe', 'pipe', 'pipe', 'pipe'] });
+}
+
 /** Runs lines in a shell, as a reader of the README would, and returns the output. */
 export async function runInShell(directory: string, lines: readonly string[], timeoutMs = 120_000) {
   const script = ['shopt -s expand_aliases', ...lines].join('\n');
-  // Use a separate process group so that leftover children can be killed with it.
-  const shell = spawn('bash', ['-c', script], { cwd: directory, detached: true });
+  const shell = spawnShell(directory, script);
   let stdout = '';
   let stderr = '';
   shell.stdout.setEncoding('utf8').on('data', (text: string) => {
