@@ -80,7 +80,7 @@ function selectCases(options: Options, directory: string): readonly PlannedCase[
 }
 
 function usageError(text: string): number {
-  console.error(`${text}\n\n${help}`);
+  console.error(`${text}\nSee npm run bench -- --help`);
   return 2;
 }
 

@@ -63,6 +63,7 @@ export function parseOptions(args: readonly string[]): Options | string {
   const budgetSeconds = minutes === undefined ? undefined : Number(minutes) * 60;
   if (budgetSeconds !== undefined && !(budgetSeconds > 0)) return '--time-budget must be a positive number of minutes';
   const against = parsed.against === undefined ? undefined : resolve(parsed.against);
+  if (against !== undefined && !existsSync(against)) return `${against} does not exist: --against takes a built checkout`;
   if (against !== undefined && !existsSync(commandIn(against))) return `${against} has no build: run "npm run build" there`;
   return {
     names: parsed.scenario.flatMap((names) => names.split(',')),

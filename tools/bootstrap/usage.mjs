@@ -2,7 +2,7 @@
 
 const resume = '  --resume         continue the last run: leave out what has passed, whatever has changed since';
 
-const stages = `  --only STAGE     run only this stage, or the stages of this folder (may be repeated)
+const stages = `  --only STAGE     run only this stage; e2e selects e2e/node, e2e/cli and so on (may be repeated)
   --filter PATTERN run only tests whose names match
   --concurrency N  run at most N stages at once
 ${resume}`;
@@ -69,7 +69,7 @@ With --target nodes, simulates whole clusters (docs/internals/simulator.md), and
   mutants: {
     text: `Runs mutation tests: applies one bug at a time to a copy of the sources and expects a test to fail.\n
   --check          only verify that the mutant table matches the sources
-${campaign.replace('default: 60', 'default: until all mutants have run')}`,
+${campaign.replace('default: 60', 'default: until all mutants have run').replace('this target', 'the mutants with this in their name')}`,
     example: 'npm run mutants -- --seconds 60',
   },
   sanitize: {

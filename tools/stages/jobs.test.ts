@@ -30,7 +30,9 @@ test('a workflow runs every job, and every test file is in one', () => {
   // The job `ci` has all stages of `check`.
   const names = Object.keys(jobs).filter((name) => name !== 'check');
   expect(jobsOfWorkflows().toSorted()).toEqual(names.sort());
-  expect([...new Set(filesOf(everyStage))].sort(), 'edit tools/stages/jobs.ts').toEqual(testFiles);
+  const [inJobs, existing] = [new Set(filesOf(everyStage)), new Set(testFiles)];
+  expect([...existing.difference(inJobs)], 'these files are in no job: add them to a stage in tools/stages/jobs.ts').toEqual([]);
+  expect([...inJobs.difference(existing)], 'these files do not exist: remove them from tools/stages/jobs.ts').toEqual([]);
 });
 
 test('CI runs all that npm test and npm run check do', () => {

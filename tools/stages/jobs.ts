@@ -118,7 +118,7 @@ const shortStages: readonly Stage[] = [
   vitestStage('e2e/security', 'e2e', shortFiles(/^test\/e2e\/security\//)),
   vitestStage('integration', 'integration', shortFiles(/^test\/integration\//)),
   vitestStage('e2e/browser', 'browser', shortFiles(/^test\/e2e\/browser\//)),
-  vitestStage('e2e/cli', 'e2e', shortFiles(/^test\/e2e\/cli\//)),
+  vitestStage('e2e/cli', 'e2e', shortFiles(/^test\/e2e\/(cli|examples)\//)),
   vitestStage('fault/crash', 'crash', shortFiles(/^test\/fault\/crash\//)),
   vitestStage('unit', 'unit', shortFiles(/^(ts|packages|tools|bench|test\/support)\/|^test\/fault\/cluster\/(?!campaign)/)),
   unshared('net', vitestStage('fault/network', 'network', shortFiles(/^test\/fault\/network\//))),
@@ -363,6 +363,7 @@ const slowIntegrationFiles = filesIn('integration', 'kafka/fetch sdk/damaged-bat
 /** The files of `npm test`. A newcomer waits for them, so together they may take about three minutes of CPU. */
 const quickFiles = [
   ...shortFiles(/^(ts|packages)\//),
+  'tools/stages/jobs.test.ts',
   ...shortFiles(/^test\/integration\/(groups\/coordinator|kafka|sdk|security|transactions)\//),
   ...filesIn('integration/websocket', 'fetch key-reads tables'),
   ...filesIn('e2e/node', 'declared-topics node sdk-live-data'),

@@ -12,6 +12,8 @@ import type { Tally } from './tally.ts';
 
 export interface Result extends Partial<Cost> {
   readonly tally: Tally;
+  /** The number of a stage's files that ran. It grows when a missing tool is installed. */
+  readonly filesCount?: number;
 }
 
 interface Line extends Result {

@@ -29,6 +29,7 @@ async function run(
   vi.spyOn(console, 'log').mockImplementation((line: string) => void lines.push(...line.split('\n')));
   const results = new Results(join(folder, 'results'), options.resumes === true);
   const code = await runStages(stages, {
+    jobName: 'job',
     filter: undefined,
     resumes: false,
     concurrency: 2,
@@ -44,6 +45,18 @@ test('prints the total last, shows the output of a failure and exits non-zero', 
   expect(lines).toContain('the reason');
   expect(code).toBe(1);
   expect((await run([passing])).code).toBe(0);
+});
+
+test('the summary names the failed tests, and the options that repeat their stage', async () => {
+  const { lines } = await run([{ ...failing, command: node('console.log(" FAIL  a.test.ts > adds"); process.exit(1)') }]);
+  expect(lines.slice(-3, -1)).toEqual([expect.stringMatching(/--job job --only failing$/), '  FAIL  a.test.ts > adds']);
+});
+
+test('a resumed run repeats a stage that has passed without one of its files', async () => {
+  const withFiles = (...paths: string[]) => ({ ...passing, files: paths.map((path) => ({ path, needs: [] })) });
+  await run([withFiles('a')]);
+  expect((await run([withFiles('a')], { resumes: true })).lines[0]).toMatch(/^running 0 /);
+  expect((await run([withFiles('a', 'b')], { resumes: true })).lines[0]).toMatch(/^running 1 /);
 });
 
 test('counts a missing command as a failure without throwing', async () => {

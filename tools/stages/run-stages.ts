@@ -8,6 +8,7 @@ import type { Stage } from './stage.ts';
 import { add, emptyTally, oneFailed, oneSkipped, totalLine } from './tally.ts';
 
 export interface RunOptions {
+  readonly jobName: string;
   readonly filter: string | undefined;
   /** Whether to leave out the stages that have already passed. */
   readonly resumes: boolean;
@@ -20,11 +21,14 @@ export interface RunOptions {
 interface Outcome extends Result {
   readonly name: string;
   readonly missingTool?: OptionalTool;
+  /** The lines of the stage's output that name a failed test. */
+  readonly failures?: readonly string[];
 }
 
 const secondsMaxDefault = 3_600;
 const progressEveryMs = 30_000;
 const nameWidth = 30;
+const listedFailuresMax = 10;
 
 /**
  * Runs the stages, prints a summary and returns the exit code. The last line printed is the total, in its machine-readable
@@ -32,12 +36,13 @@ const nameWidth = 30;
  */
 export async function runStages(stages: readonly Stage[], options: RunOptions): Promise<number> {
   const { runnable, outcomes } = checkTools(stages.filter(({ filter }) => options.filter === undefined || filter !== undefined));
-  const due = runnable.filter(({ name }) => {
+  const due = runnable.filter(({ name, files = [] }) => {
     const result = options.resumes ? options.results.passed(name) : undefined;
-    if (result !== undefined) outcomes.push({ name, ...result });
-    return result === undefined;
+    if (result?.filesCount !== files.length) return true;
+    outcomes.push({ name, ...result });
+    return false;
   });
-  console.log(`running ${due.length} stages; their output is in ${relative(root, options.results.logOf('*'))}`);
+  console.log(`running ${due.length} of the job's stages; their output is in ${relative(root, options.results.logOf('*'))}`);
 
   const running = new Set<string>();
   let doneCount = 0;
@@ -47,7 +52,7 @@ export async function runStages(stages: readonly Stage[], options: RunOptions): 
   );
   await schedule(due, options.concurrency, async (stage) => {
     running.add(stage.name);
-    const outcome = { name: stage.name, ...(await runStage(stage, options)) };
+    const outcome = await runStage(stage, options);
     running.delete(stage.name);
     doneCount++;
     outcomes.push(outcome);
@@ -55,9 +60,9 @@ export async function runStages(stages: readonly Stage[], options: RunOptions): 
   }).finally(() => clearInterval(progress));
   if (due.length < runnable.length)
     console.log(
-      `${runnable.length - due.length} stages passed earlier and did not run again, so they have not tested any later change`,
+      `${runnable.length - due.length} of the stages passed earlier and did not run again, so they have not tested any later change`,
     );
-  return summarize(outcomes, options.results);
+  return summarize(outcomes, options);
 }
 
 /** Returns the stages with the files whose tools are present, and an outcome for each stage or file that lacks one. */
@@ -81,7 +86,7 @@ function maySkip(tool: OptionalTool): boolean {
   return process.env['MILLRACE_NO_SKIP'] !== '1' || process.env['MILLRACE_MAY_SKIP']?.split(',').includes(tool) === true;
 }
 
-async function runStage(stage: Stage, { filter, results }: RunOptions): Promise<Result> {
+async function runStage(stage: Stage, { filter, results }: RunOptions): Promise<Outcome> {
   const { name, command, files = [], env, secondsMax = secondsMaxDefault } = stage;
   const isFiltered = filter !== undefined;
   const args = [...files.map(({ path }) => path), ...(isFiltered ? (stage.filter?.(filter) ?? []) : [])];
@@ -90,9 +95,10 @@ async function runStage(stage: Stage, { filter, results }: RunOptions): Promise<
   const counted = stage.count(ended, isFiltered);
   const tally = isFiltered && ended.exitCode === 0 && counted.passed === 0 ? emptyTally : counted;
   if (tally.failed > 0) console.log(`${ended.output.trimEnd()}\n`);
-  const result = { tally, seconds: ended.seconds, cpuSeconds: ended.cpuSeconds };
+  const result = { tally, filesCount: files.length, seconds: ended.seconds, cpuSeconds: ended.cpuSeconds };
   if (!isFiltered) results.record(name, result);
-  return result;
+  const failures = new Set(ended.output.match(/^ FAIL .*|^test .* FAILED$/gm));
+  return { name, ...result, failures: [...failures] };
 }
 
 function lineOf({ name, tally, seconds = 0, cpuSeconds = 0 }: Outcome): string {
@@ -100,18 +106,20 @@ function lineOf({ name, tally, seconds = 0, cpuSeconds = 0 }: Outcome): string {
   return `${name.padEnd(nameWidth)} ${column(seconds)} s ${column(cpuSeconds)} s CPU  ${totalLine(tally)}`;
 }
 
-function summarize(outcomes: readonly Outcome[], results: Results): number {
+function summarize(outcomes: readonly Outcome[], { jobName, filter, results }: RunOptions): number {
   for (const tool of new Set(outcomes.flatMap(({ missingTool }) => missingTool ?? []))) {
     const names = outcomes.filter(({ missingTool }) => missingTool === tool).map(({ name }) => name);
     console.log(
       `${maySkip(tool) ? 'skipped' : 'FAILED'} ${names.join(', ')}: ${tool} is missing (${optionalTools[tool].install})`,
     );
   }
-  for (const { name, tally, missingTool } of outcomes) {
-    if (tally.failed > 0 && missingTool === undefined) console.log(`FAILED ${name}: see ${relative(root, results.logOf(name))}`);
+  for (const { name, tally, missingTool, failures = [] } of outcomes) {
+    if (tally.failed === 0 || missingTool !== undefined) continue;
+    console.log(`FAILED ${name}: see ${relative(root, results.logOf(name))}, and repeat it with --job ${jobName} --only ${name}`);
+    for (const failure of failures.slice(0, listedFailuresMax)) console.log(`  ${failure.trim()}`);
   }
   let total = outcomes.map(({ tally }) => tally).reduce(add, emptyTally);
-  if (Object.values(total).every((count) => count === 0)) {
+  if (total.passed + total.failed === 0 && (filter !== undefined || total.skipped === 0)) {
     console.log('no test matched: --filter selects tests by name, and leaves out the static checks');
     total = oneFailed;
   }

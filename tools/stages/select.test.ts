@@ -24,7 +24,7 @@ async function run(...args: readonly string[]) {
 test('--only runs a stage and those below it, and --resume then runs the rest', async () => {
   const { code, output } = await run('--only', 'tidy');
   expect({ code, last: output.at(-1) }).toEqual({ code: 0, last: '2 passed, 0 failed' });
-  expect((await run('--resume')).output).toContainEqual(expect.stringMatching(/^running 2 stages/));
+  expect((await run('--resume')).output).toContainEqual(expect.stringMatching(/^running 2 /));
 });
 
 test.each([

@@ -53,6 +53,7 @@ function parseSelection(args: readonly string[], jobs: Readonly<Record<string, J
   const unknown = only.find((name) => !stages.some((stage) => isNamedBy(stage, name)));
   if (unknown !== undefined) {
     const other = names.find((name) => jobs[name]?.('').some((stage) => isNamedBy(stage, unknown)));
+    if (unknown.includes('.test.')) throw new Error(`--only takes a stage; run one file with: npx vitest run ${unknown}`);
     const advice = other === undefined ? `expected one of ${stages.map(({ name }) => name).join(', ')}` : `add --job ${other}`;
     throw new Error(`the job "${jobName}" has no stage ${unknown}; ${advice}`);
   }

@@ -47,11 +47,14 @@ export const byCargo: ResultParser = ({ exitCode, output }) => {
  * by the exit code.
  */
 export const byVitest: ResultParser = ({ exitCode, output }, isFiltered = false) => {
-  const line = /^\s*Tests\s+(.*)$/m.exec(output)?.[1] ?? '';
+  const line = [...output.matchAll(/^\s*Tests\s+(.*)$/gm)].at(-1)?.[1] ?? '';
   const countOf = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
   // Vitest also reports filtered-out tests as skipped.
   const switchedOff = isFiltered ? 0 : countOf('skipped');
-  return unlessSilent(exitCode, tally(countOf('passed'), countOf('failed') + switchedOff + countOf('todo')));
+  return unlessSilent(
+    exitCode,
+    tally(countOf('passed'), countOf('failed') + countOf('expected fail') + switchedOff + countOf('todo')),
+  );
 };
 
 /** Parses "N run, N failed", the last line of a campaign's program. */

@@ -7,7 +7,7 @@ import type { OptionalTool } from './optional-tools.ts';
 import type { Stage } from './stage.ts';
 import { byVitest } from './tally.ts';
 
-export const testFiles = listFiles(root).filter((path) => /\.test\.(tsx?|m?js)$/.test(path));
+export const testFiles = listFiles(root).filter((path) => /\.(tests?|spec)\.[cm]?[jt]sx?$/.test(path));
 
 export const isLong = (path: string): boolean => path.endsWith('.long.test.ts');
 

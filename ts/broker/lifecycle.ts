@@ -83,7 +83,8 @@ async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal
   const isSettled = node.whenSettled().then(() => true);
   if (!(await Promise.race([isSettled, stopping.then(() => false)]))) return;
   terminal.out(`${JSON.stringify(ready)}\n`);
-  log.info({ ...ready, clusterId: node.clusterId, shards: shardsOf(config), memory: memoryOf(config) }, 'ready');
+  // Every log line already has the process ID.
+  log.info({ ...ready, pid: undefined, clusterId: node.clusterId, shards: shardsOf(config), memory: memoryOf(config) }, 'ready');
 }
 
 /** A node with peers writes a log file on another thread, because its cluster thread must keep running while that disk hangs. */
