@@ -121,6 +121,23 @@ test('redirects a late batch that the log finds out of order only because of the
   ]);
 });
 
+test.each([
+  ['has closed', 1000],
+  ['is still open', 0],
+])('after the leadership has returned, a batch behind a redirected one gets no sequence error if the gap %s', (_, laterMs) => {
+  const { clock, guard, batch } = harness();
+  const next = batch(112, 0, 't 0', 3);
+  // Another leader stores 108 to 110 meanwhile, so this log lacks only 111.
+  batch(108).onRejected({ error: 'not-leader' });
+  batch(111, 0, 't 0', 3).onRejected({ error: 'not-leader' });
+  clock.nowMs += laterMs;
+  if (laterMs > 0) expect(next.rejection()).toBeUndefined();
+  expect([111, 112].map((sequence) => guard.reported('t 0', logExpects(sequence)).error)).toEqual([
+    'not-leader',
+    'out-of-order-sequence',
+  ]);
+});
+
 test('a leader that was still opening the partition keeps the gap for as long as it leads, since no other node can fill it', () => {
   const { gapChanges, clock, view, batch, errorFor } = harness();
   view.namesThisNode = true;

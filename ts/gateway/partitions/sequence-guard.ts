@@ -30,6 +30,8 @@ interface Gap extends SequencedBatch {
   readonly lastArrival: number;
   /** The later batches that were rejected because of this gap. */
   prematureCount: number;
+  /** The base sequence of the latest batch that was rejected while this gap was open. */
+  lastSequence: number;
 }
 
 /**
@@ -143,12 +145,17 @@ export class ProducerSequenceGuard {
 
   /**
    * Returns the failure to report for one that came from the log. The log does not know of the batches that were rejected
-   * before they reached it, so a batch that arrives after such a gap has closed looks out of order to it. If the sequence
-   * number that the log expects is that of the gap, the batch gets the same error as if the gap were still open.
+   * before they reached it, so the next one looks out of order to it. Say this node rejects 108 and 111 while its leadership
+   * is away, and another leader stores 108 to 110. The log then expects 111, and must not fail 112 with a sequence error.
+   * So if the log expects a batch that was rejected here, the later batch gets the gap's error.
    */
   reported(partition: string, failure: Failure): Failure {
-    const gap = this.#closed.get(partition);
-    if (gap === undefined || gap.baseSequence !== failure.expectedSequence) return failure;
+    const { expectedSequence } = failure;
+    if (expectedSequence === undefined) return failure;
+    const gap = [this.#gaps.get(partition), this.#closed.get(partition)].find(
+      (gap) => gap && distanceOf(gap.baseSequence, expectedSequence) <= distanceOf(gap.baseSequence, gap.lastSequence),
+    );
+    if (gap === undefined) return failure;
     return ++gap.prematureCount <= prematureMax ? rejectionAfter(gap) : failure;
   }
 
@@ -156,10 +163,20 @@ export class ProducerSequenceGuard {
     if (!retriedErrors.has(error)) return;
     const gap = this.#gaps.get(partition);
     // Keep the gap with the lowest sequence number.
-    if (gap !== undefined && isBefore(gap, batch)) return;
+    if (gap !== undefined && isBefore(gap, batch)) {
+      gap.lastSequence = batch.baseSequence;
+      return;
+    }
     if (this.#gaps.size === 0) this.#onGapChange(true);
     const sinceMs = this.#clock.monotonicMs();
-    putLast(this.#gaps, partition, { ...batch, sinceMs, error, lastArrival: this.#arrivalCount, prematureCount: 0 });
+    putLast(this.#gaps, partition, {
+      ...batch,
+      sinceMs,
+      error,
+      lastArrival: this.#arrivalCount,
+      prematureCount: 0,
+      lastSequence: batch.baseSequence,
+    });
   }
 
   #expireGaps(): void {
@@ -204,12 +221,12 @@ function putLast(map: Map<string, Gap>, partition: string, gap: Gap): void {
   map.set(partition, gap);
 }
 
-/**
- * Whether both batches have the same producer and epoch, and `one` has the lower sequence number. Sequence numbers wrap to
- * 0 after 2^31 - 1.
- */
+/** Sequence numbers wrap to 0 after 2^31 - 1. */
+const distanceOf = (from: number, to: number) => (to - from) & 0x7fff_ffff;
+
+/** Whether both batches have the same producer and epoch, and `one` has the lower sequence number. */
 function isBefore(one: SequencedBatch, other: SequencedBatch): boolean {
-  const distance = (other.baseSequence - one.baseSequence) & 0x7fff_ffff;
+  const distance = distanceOf(one.baseSequence, other.baseSequence);
   const isSameProducer = one.producerId === other.producerId && one.producerEpoch === other.producerEpoch;
   return isSameProducer && distance > 0 && distance < 2 ** 30;
 }
