@@ -136,6 +136,8 @@ const filesThatRunAlone = [
   ...filesIn('e2e/cluster', 'aged.long'),
   // These take the least of several counts. On a busy machine, every one of them can include the work of a timer.
   ...filesIn('e2e/cluster', 'state-costs.long table-costs.long'),
+  // This measures how far a table falls behind a writer with a fixed rate, to which a busy machine adds.
+  ...filesIn('e2e/node', 'slow-link.long'),
   // This compiles the load generator, and its 20,000 visitors need two whole cores.
   ...filesIn('e2e/security', 'visitor-crowd.long'),
   // This saturates the disk, and the command that it runs syncs the whole filesystem.
