@@ -103,7 +103,7 @@ test('the page and the service of Getting started work, keep visitors apart, and
   expect(backend.output).toMatch(/^open .*\n$/);
 
   cluster.shell.kill('SIGINT');
-  await once(cluster.shell, 'close');
+  await once(cluster.shell.stdout, 'close');
   expect(cluster.output).toMatch(/was killed by SIGKILL\nstill running: \d, \d\. .*all nodes have stopped/s);
   expect(readdirSync(join(clone, 'cluster-data')).filter((name) => /\.(pid|sock)$/.test(name))).toEqual([]);
 });
