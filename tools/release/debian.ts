@@ -64,8 +64,8 @@ export function buildDebianPackage({ tree, version, architecture, node, glibc }:
   run('chmod', ['-R', 'u=rwX,go=rX', stage]);
   // dpkg-deb would put the tilde in the file's name, and GitHub renames such a file, which then fails SHA256SUMS.
   const file = join(output, `millrace_${version}_${debian}.deb`);
-  // The default level of xz takes several times as long.
-  run('dpkg-deb', ['--root-owner-group', '-Zxz', '-z2', '--build', stage, file]);
+  // The lowest level of xz that leaves the package some room below 50 MB. Higher ones take longer.
+  run('dpkg-deb', ['--root-owner-group', '-Zxz', '-z4', '--build', stage, file]);
 }
 
 const copyright = `Copyright the Millrace authors. Licensed under the Apache License 2.0: see /usr/share/common-licenses/Apache-2.0.
