@@ -129,7 +129,7 @@ test.each([
   const next = batch(112, 0, 't 0', 3);
   // Another leader stores 108 to 110 meanwhile, so this log lacks only 111.
   batch(108).onRejected({ error: 'not-leader' });
-  batch(111, 0, 't 0', 3).onRejected({ error: 'not-leader' });
+  for (const sequence of [111, 109]) batch(sequence, 0, 't 0', 3).onRejected({ error: 'not-leader' });
   clock.nowMs += laterMs;
   if (laterMs > 0) expect(next.rejection()).toBeUndefined();
   expect([111, 112].map((sequence) => guard.reported('t 0', logExpects(sequence)).error)).toEqual([

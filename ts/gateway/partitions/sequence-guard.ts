@@ -30,7 +30,7 @@ interface Gap extends SequencedBatch {
   readonly lastArrival: number;
   /** The later batches that were rejected because of this gap. */
   prematureCount: number;
-  /** The base sequence of the latest batch that was rejected while this gap was open. */
+  /** The highest base sequence among the rejected batches. If 108 and then 111 were rejected, the gap starts at 108 and this is 111. */
   lastSequence: number;
 }
 
@@ -164,7 +164,7 @@ export class ProducerSequenceGuard {
     const gap = this.#gaps.get(partition);
     // Keep the gap with the lowest sequence number.
     if (gap !== undefined && isBefore(gap, batch)) {
-      gap.lastSequence = batch.baseSequence;
+      if (isBefore({ ...gap, baseSequence: gap.lastSequence }, batch)) gap.lastSequence = batch.baseSequence;
       return;
     }
     if (this.#gaps.size === 0) this.#onGapChange(true);
