@@ -12,7 +12,10 @@ import type { Tally } from './tally.ts';
 
 export interface Result extends Partial<Cost> {
   readonly tally: Tally;
-  /** The number of a stage's files that ran. It grows when a missing tool is installed. */
+  /**
+   * How many test files the stage ran. A file is skipped while a tool that it needs is missing, so `--resume` repeats a stage if
+   * this number has changed.
+   */
   readonly filesCount?: number;
 }
 

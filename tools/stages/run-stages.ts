@@ -21,7 +21,7 @@ export interface RunOptions {
 interface Outcome extends Result {
   readonly name: string;
   readonly missingTool?: OptionalTool;
-  /** The lines of the stage's output that name a failed test. */
+  /** The failed tests, as Vitest or Cargo printed them, such as "FAIL a.test.ts > adds". */
   readonly failures?: readonly string[];
 }
 

@@ -11,7 +11,10 @@ export function blocksOf(heading: string, document = 'README.md', language = 'sh
   return [...body.matchAll(/```(\w+)\n([\s\S]*?)```/g)].flatMap(([, name, block = '']) => (name === language ? block : []));
 }
 
-/** Runs a script in its own process group, for `killGroup`. The group also ends with this process, which holds its descriptor 3. */
+/**
+ * Runs a script in its own process group, so that `killGroup` can kill all that it starts. A watchdog in the group reads a pipe from
+ * the test process. If that process dies, the pipe closes and the watchdog kills the group.
+ */
 export function spawnShell(cwd: string, script: string): ChildProcessWithoutNullStreams {
   const watchdog = '(read _ <&3; kill -9 0) &> /dev/null & disown';
   return spawn('bash', ['-c', `${watchdog}\n${script}`], { cwd, detached: true, stdio: ['pipe', 'pipe', 'pipe', 'pipe'] });

@@ -69,7 +69,8 @@ export class UwsHttpServer implements HttpServer {
 }
 
 /**
- * Returns a function that takes a connection's input before the library does, and returns false at the first ambiguous head.
+ * Creates the check for one connection. It sees the client's bytes before uWebSockets.js does, and returns false if a request's
+ * headers are malformed or leave the length of its body in doubt.
  *
  * The library believes the first of two Content-Length headers, and hides all headers after one with an empty name. Say a proxy
  * passes on ": a" and then "Content-Length: 50". The library would take those 50 bytes for a request that the proxy has never seen.
@@ -107,7 +108,10 @@ function bodySizeOf(head: string): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-/** The response to a chunked body. The library reads a chunk's extension as a part of its size, and so misses the body's end. */
+/**
+ * The response to every request with a chunked body. uWebSockets.js misreads a chunk size that has an extension, such as "1;e". It
+ * would then take the next request for a part of the body.
+ */
 const lengthRequired = { status: 411, headers: {}, body: new Uint8Array(), contentLength: 0, closesConnection: true };
 
 /** Copies the headers, because the request object is valid only during the library's callback. */

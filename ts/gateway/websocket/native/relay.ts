@@ -36,7 +36,10 @@ export interface RelayPorts {
   readonly addresses: WebSocketListenerPorts['addresses'];
   readonly isSecured: boolean;
   rejected(rejection: Rejection): void;
-  /** Returns a function for one connection's input, which closes the connection by returning false. */
+  /**
+   * Creates a check for one connection, if the HTTP server needs one. The relay passes it each chunk from the client, and closes
+   * the connection without forwarding the chunk if it returns false.
+   */
   readonly newInputCheck: (() => (chunk: Buffer) => boolean) | undefined;
   /** How long a connection may go without traffic in either direction. */
   readonly idleMsMax: number;
