@@ -23,6 +23,9 @@ const groupOptions = ['--offsets-topic-num-partitions', '3', '--group-initial-re
 
 /**
  * Stops a process's data threads with ptrace, as a system call that does not return would. Returns a function that resumes them.
+ *
+ * Each is stopped in its event loop's epoll_pwait. Elsewhere it may hold one of Node's own locks, such as that of a message port,
+ * and the cluster thread would then stop too. A thread that waits for a disk holds none of those.
  */
 function blockDataThreads(pid: number, count: number): () => void {
   const tasks = `/proc/${pid}/task`;
@@ -33,9 +36,18 @@ function blockDataThreads(pid: number, count: number): () => void {
     .filter((id) => read(id, 'comm') === 'WorkerThread\n')
     .sort((a, b) => cpuTime(b) - cpuTime(a));
   expect(threads.length).toBeGreaterThanOrEqual(count);
-  const ptrace = process.arch === 'x64' ? 101 : 117;
-  // PTRACE_SEIZE and PTRACE_INTERRUPT. The threads resume when the tracer exits.
-  const script = `for $id (@ARGV) { for $request (0x4206, 0x4207) { syscall(${ptrace}, $request, $id + 0, 0, 0) == 0 or die $! } } <STDIN>`;
+  const [ptrace, epoll] = process.arch === 'x64' ? [101, 281] : [117, 22];
+  const [seize, interrupt, detach, anyThread] = [0x4206, 0x4207, 17, 0x40000000];
+  // The threads resume when the tracer exits.
+  const script = `
+    sub trace { syscall(${ptrace}, $_[0], $id + 0, 0, 0) == 0 or die $! }
+    for $id (@ARGV) {
+      trace(${seize}); trace(${interrupt}); waitpid($id, ${anyThread});
+      open(my $call, '<', "${tasks}/$id/syscall") or die $!;
+      next if <$call> =~ /^${epoll} /;
+      trace(${detach}); select(undef, undef, undef, 0.001); redo;
+    }
+    <STDIN>`;
   const tracer = spawn('perl', ['-e', script, ...threads.slice(0, count)], { stdio: ['pipe', 'inherit', 'inherit'] });
   onTestFinished(() => void tracer.stdin.end());
   return () => tracer.stdin.end();
